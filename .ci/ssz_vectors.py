@@ -26,23 +26,25 @@ from ssz.container import Container
 from ssz.uint import Uint64
 
 PRESETS = ["minimal", "mainnet"]
-FORKS = ["electra", "fulu", "gloas"]
+FORKS = ["electra", "fulu", "gloas", "heze"]
 
 # Containers of the specification that crates/basics/eth has in every fork.
 EVERYWHERE = """
     AggregateAndProof Attestation AttestationData AttesterSlashing BLSToExecutionChange BeaconBlock BeaconBlockBody
-    BeaconBlockHeader Checkpoint ConsolidationRequest ContributionAndProof Deposit DepositData DepositMessage
-    DepositRequest Eth1Data ExecutionPayload ExecutionRequests IndexedAttestation ProposerSlashing
+    BeaconBlockHeader Checkpoint ConsolidationRequest ContributionAndProof DepositData DepositMessage
+    DepositRequest ExecutionPayload ExecutionRequests IndexedAttestation ProposerSlashing
     SignedAggregateAndProof SignedBLSToExecutionChange SignedBeaconBlock SignedBeaconBlockHeader
     SignedContributionAndProof SignedVoluntaryExit SingleAttestation SyncAggregate SyncAggregatorSelectionData
     SyncCommitteeContribution SyncCommitteeMessage VoluntaryExit Withdrawal WithdrawalRequest
 """.split()
 BEFORE_GLOAS = ["ExecutionPayloadHeader"]
+BEFORE_HEZE = ["Deposit", "Eth1Data"]
 SINCE_GLOAS = """
     BuilderDepositRequest BuilderExitRequest ExecutionPayloadBid ExecutionPayloadEnvelope PayloadAttestation
     PayloadAttestationData PayloadAttestationMessage ProposerPreferences SignedExecutionPayloadBid
     SignedExecutionPayloadEnvelope SignedProposerPreferences
 """.split()
+SINCE_HEZE = ["BuilderPQRegistrationRequest", "ValidatorPQRegistrationRequest"]
 
 # Suite, mode, whether the mode changes inside, cases with the minimal and with the mainnet preset.
 SUITES = [
@@ -73,12 +75,17 @@ def make(directory, preset, fork):
     return f"{preset} {fork}: {cases} cases"
 
 
+def is_since(first: str, fork: str) -> bool:
+    return FORKS.index(fork) >= FORKS.index(first)
+
+
 def containers(spec, fork):
-    names = EVERYWHERE + (SINCE_GLOAS if fork == "gloas" else BEFORE_GLOAS)
+    names = EVERYWHERE + (SINCE_GLOAS if is_since("gloas", fork) else BEFORE_GLOAS)
+    names += SINCE_HEZE if is_since("heze", fork) else BEFORE_HEZE
     found = [(name, getattr(spec, name)) for name in names]
     found += registrations(spec)
-    found += requests(spec) if fork == "gloas" else []
-    return found + (with_envelopes(spec) if fork == "gloas" else proposals(spec, fork))
+    found += requests(spec) if is_since("gloas", fork) else []
+    return found + (with_envelopes(spec) if is_since("gloas", fork) else proposals(spec, fork))
 
 
 def registrations(spec):
@@ -185,7 +192,7 @@ def duties(spec, fork):
     random = Random(f"{spec.config.PRESET_BASE} {fork}")
     state = spec.BeaconState()
     state.genesis_validators_root = random.randbytes(32)
-    before = {"electra": "DENEB", "fulu": "ELECTRA", "gloas": "FULU"}[fork]
+    before = ["deneb", *FORKS][FORKS.index(fork)].upper()
     state.fork.previous_version = getattr(spec.config, f"{before}_FORK_VERSION")
     state.fork.current_version = getattr(spec.config, f"{fork.upper()}_FORK_VERSION")
     state.fork.epoch = FORK_EPOCH
@@ -195,7 +202,7 @@ def duties(spec, fork):
         "sync_message": int(spec.get_sync_message_due_ms()),
         "contribution": int(spec.get_contribution_due_ms()),
     }
-    if fork == "gloas":
+    if is_since("gloas", fork):
         due_ms["payload"] = int(spec.get_payload_due_ms())
         due_ms["payload_attestation"] = int(spec.get_payload_attestation_due_ms())
     return {
@@ -253,7 +260,7 @@ def all_signed(spec, state, random, fork):
     proof.contribution.slot = slot
     yield entry("contribution", proof, lambda: spec.get_contribution_and_proof_signature(state, proof, 1))
 
-    if fork == "gloas":
+    if is_since("gloas", fork):
         vote = some(spec.PayloadAttestationMessage)
         vote.data.slot = slot
         yield entry(
@@ -299,7 +306,7 @@ def all_signed(spec, state, random, fork):
     yield entry("exit", leave.message, lambda: spec.process_voluntary_exit(old, leave))
     # The builder specification: a domain type of its own, and no chain but the version of its genesis.
     builders = [("registration", registrations(spec)[0][1], "0x00000001")]
-    if fork == "gloas":
+    if is_since("gloas", fork):
         builders.append(("builder_request", requests(spec)[0][1], "0x0B000001"))
     for what, kind, purpose in builders:
         value, domain = some(kind), spec.compute_domain(spec.DomainType(purpose))
@@ -358,7 +365,7 @@ def subcommittees(spec, random):
     positions = sorted(random.sample(range(spec.SYNC_COMMITTEE_SIZE), random.randint(1, 4)))
     for position in positions:
         state.current_sync_committee.pubkeys[position] = pubkey
-    subnets = spec.compute_subnets_for_sync_committee(state, spec.ValidatorIndex(0))
+    subnets = spec.compute_subnets_for_sync_committee(state, state.slot, spec.ValidatorIndex(0))
     return {"positions": positions, "subcommittees": sorted(map(int, subnets))}
 
 

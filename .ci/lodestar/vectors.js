@@ -1,8 +1,8 @@
-// Makes Gloas test vectors for crates/basics/eth with Lodestar's types: node vectors.js SPECIFICATION_VECTORS DIRECTORY
+// Makes one fork's test vectors for crates/basics/eth with Lodestar's types: node vectors.js FORK SPECIFICATION_VECTORS DIRECTORY
 // LODESTAR_PRESET selects the preset. The layout is that of ../ssz_vectors.py, whose containers and chain are used here too:
 //
-//   DIRECTORY/<preset>/gloas/ssz_static/<container>/ssz_random/<case>/    random values with their SSZ, JSON and root
-//   DIRECTORY/<preset>/gloas/signed.json                                  signing roots
+//   DIRECTORY/<preset>/<fork>/ssz_static/<container>/ssz_random/<case>/    random values with their SSZ, JSON and root
+//   DIRECTORY/<preset>/<fork>/signed.json                                  signing roots
 import {createHash} from "node:crypto";
 import {mkdirSync, readdirSync, readFileSync, writeFileSync} from "node:fs";
 import * as params from "@lodestar/params";
@@ -12,8 +12,9 @@ const CASES = 8;
 const MOST_ITEMS = 2;
 const MOST_BYTES = 200;
 
-const [specification, output] = process.argv.slice(2).map((directory) => `${directory}/${params.ACTIVE_PRESET}/gloas`);
-const types = sszTypesFor("gloas");
+const [forkName, ...directories] = process.argv.slice(2);
+const [specification, output] = directories.map((directory) => `${directory}/${params.ACTIVE_PRESET}/${forkName}`);
+const types = sszTypesFor(forkName);
 const hex = (bytes) => `0x${Buffer.from(bytes).toString("hex")}`;
 const fromHex = (text) => Buffer.from(text.slice(2), "hex");
 
@@ -72,11 +73,11 @@ function writeCases(name) {
 
 const chain = JSON.parse(readFileSync(`${specification}/duties.json`));
 const forkData = (version, genesisValidatorsRoot) => ({currentVersion: fromHex(version), genesisValidatorsRoot});
-const atGloas = forkData(chain.constants.GLOAS_FORK_VERSION, fromHex(chain.genesis_validators_root));
+const atFork = forkData(chain.constants[`${forkName.toUpperCase()}_FORK_VERSION`], fromHex(chain.genesis_validators_root));
 const atGenesis = forkData(chain.constants.GENESIS_FORK_VERSION, new Uint8Array(32));
 
 // Random slots lie far beyond the fork. `given` turns the value into the one that the tests are given.
-function signed(what, type, domainType, {fork = atGloas, given = type.serialize.bind(type)} = {}) {
+function signed(what, type, domainType, {fork = atFork, given = type.serialize.bind(type)} = {}) {
   const value = randomValue(type);
   const domain = Uint8Array.of(...domainType, ...types.ForkData.hashTreeRoot(fork).subarray(0, 28));
   return {what, ssz: hex(given(value)), signing_root: hex(types.SigningData.hashTreeRoot({objectRoot: type.hashTreeRoot(value), domain}))};
@@ -96,4 +97,4 @@ const allSigned = () => [
 const containers = readdirSync(`${specification}/ssz_static`);
 containers.forEach(writeCases);
 writeFileSync(`${output}/signed.json`, JSON.stringify(Array.from({length: CASES}, allSigned).flat()));
-console.log(`${params.ACTIVE_PRESET} gloas: ${containers.length * CASES} cases by Lodestar`);
+console.log(`${params.ACTIVE_PRESET} ${forkName}: ${containers.length * CASES} cases by Lodestar`);

@@ -41,6 +41,11 @@ impl<T: SszEncode + SszDecode + HashTreeRoot> Container for T {
     }
 }
 
+/// The bounds on a generic field of a container.
+pub trait Field: SszEncode + SszDecode + HashTreeRoot {}
+
+impl<T: SszEncode + SszDecode + HashTreeRoot> Field for T {}
+
 pub(crate) fn hash_tree_root(value: &impl HashTreeRoot) -> Root {
     Root(value.hash_tree_root(&Sha2Hasher))
 }

@@ -18,6 +18,9 @@ pub enum DecodeError {
     /// This release does not support the fork's containers.
     #[error(transparent)]
     UnsupportedFork(#[from] UnsupportedFork),
+    /// A payload envelope names a fork before Gloas.
+    #[error("fork {0} has no payload envelopes")]
+    NoEnvelopes(Fork),
     /// A cluster node sent a block without its payload and claimed to hold that payload, but the claim is inconsistent. One of these
     /// applies:
     ///

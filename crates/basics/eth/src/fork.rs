@@ -25,6 +25,8 @@ pub enum Fork {
     Fulu,
     /// Separates payloads from blocks (EIP-7732), and adds progressive containers (EIP-7688).
     Gloas,
+    /// Removes the Eth1 bridge from blocks (EIP-8015), and adds requests that register post-quantum keys (EIP-8483).
+    Heze,
 }
 
 /// The attestation formats, each named after the fork that introduced it.
@@ -47,11 +49,13 @@ pub(crate) enum BlockForm {
     Fulu,
     /// The payload is separate from the block (EIP-7732).
     Gloas,
+    /// Like Gloas, but the body has no Eth1 data and no deposits, and there are two more kinds of execution request.
+    Heze,
 }
 
 impl Fork {
     /// Every fork, oldest first.
-    pub const ALL: [Fork; 8] = [
+    pub const ALL: [Fork; 9] = [
         Fork::Phase0,
         Fork::Altair,
         Fork::Bellatrix,
@@ -60,7 +64,11 @@ impl Fork {
         Fork::Electra,
         Fork::Fulu,
         Fork::Gloas,
+        Fork::Heze,
     ];
+
+    /// The newest fork that this release supports.
+    pub const LATEST: Fork = Fork::ALL[Fork::ALL.len() - 1];
 
     /// Returns the number that identifies this fork in versioned messages between cluster nodes.
     pub fn number(self) -> u64 {
@@ -84,24 +92,33 @@ impl Fork {
             Fork::Electra => "electra",
             Fork::Fulu => "fulu",
             Fork::Gloas => "gloas",
+            Fork::Heze => "heze",
         }
     }
 
-    /// Returns the fork if this release can propose blocks in it. Check this wherever a block is received, because
-    /// [`Proposal`](crate::Proposal) may decode blocks that Phalanx cannot sign yet.
+    /// Returns the name as it is written in a sentence, such as `Fulu`.
+    pub fn title(self) -> String {
+        title_case(self.name())
+    }
+
+    /// Returns the fork before this one, or `None` for Phase 0.
+    pub fn previous(self) -> Option<Fork> {
+        Fork::from_number(self.number().checked_sub(1)?)
+    }
+
+    /// Returns the fork if this release can propose blocks in it.
     ///
     /// # Errors
-    /// [`UnsupportedFork`]: the fork is obsolete, or newer than this release.
+    /// [`UnsupportedFork`]: the fork is obsolete.
     pub fn supported(self) -> Result<Fork, UnsupportedFork> {
-        match self.blocks()? {
-            BlockForm::Electra | BlockForm::Fulu | BlockForm::Gloas => self.with_aggregates(),
-        }
+        self.blocks()?;
+        self.with_aggregates()
     }
 
     /// Returns the fork if this release supports its attestations and aggregates.
     ///
     /// # Errors
-    /// [`UnsupportedFork`]: the fork's attestation format is obsolete, or newer than this release.
+    /// [`UnsupportedFork`]: the fork's attestation format is obsolete.
     pub fn with_aggregates(self) -> Result<Fork, UnsupportedFork> {
         self.attestations().map(|_| self)
     }
@@ -119,7 +136,7 @@ impl Fork {
                 Err(self.unsupported())
             }
             Fork::Electra | Fork::Fulu => Ok(AttestationForm::Electra),
-            Fork::Gloas => Ok(AttestationForm::Gloas),
+            Fork::Gloas | Fork::Heze => Ok(AttestationForm::Gloas),
         }
     }
 
@@ -132,7 +149,13 @@ impl Fork {
             Fork::Electra => Ok(BlockForm::Electra),
             Fork::Fulu => Ok(BlockForm::Fulu),
             Fork::Gloas => Ok(BlockForm::Gloas),
+            Fork::Heze => Ok(BlockForm::Heze),
         }
+    }
+
+    /// True from Gloas on, when a block only commits to its payload, which is published separately (EIP-7732).
+    pub(crate) fn has_envelopes(self) -> bool {
+        self >= Fork::Gloas
     }
 
     /// True from Gloas on, when duties such as attestations are due earlier in the slot than in previous forks. The `…_GLOAS` keys of the
@@ -141,15 +164,17 @@ impl Fork {
         self >= Fork::Gloas
     }
 
-    /// Whether this fork's blocks are too new for this release to sign, because the fork comes after the latest supported one.
-    pub fn has_newer_blocks(self) -> bool {
-        let mut newer = Fork::ALL.into_iter().rev().take_while(|fork| fork.supported().is_err());
-        newer.any(|fork| fork == self)
-    }
-
     fn unsupported(self) -> UnsupportedFork {
         UnsupportedFork { fork: self }
     }
+}
+
+pub(crate) fn title_case(name: &str) -> String {
+    let mut title = name.to_owned();
+    if let Some(first) = title.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    title
 }
 
 /// The error for a fork that this release does not support, either entirely or for the requested operation.
@@ -162,7 +187,7 @@ pub struct UnsupportedFork {
 
 /// The error for an unknown fork name or number, which is either a typo or a fork newer than this release.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown fork {fork}; this version of Phalanx supports {} to {}", Fork::ALL[0], Fork::ALL[Fork::ALL.len() - 1])]
+#[error("unknown fork {fork}; this version of Phalanx supports {} to {}", Fork::ALL[0], Fork::LATEST)]
 pub struct UnknownFork {
     fork: String,
 }
@@ -223,23 +248,17 @@ mod tests {
     }
 
     #[test]
-    fn newer_blocks_are_those_after_the_latest_that_is_built_in() {
-        let newer: Vec<Fork> = Fork::ALL.into_iter().filter(|fork| fork.has_newer_blocks()).collect();
-        assert_eq!(newer, [], "old forks have no blocks here, and are not newer");
-    }
-
-    #[test]
     fn unknown_forks_are_refused_by_name_and_by_number() {
-        let refused = "heze".parse::<Fork>().expect_err("a fork of the future");
+        let refused = "zeta".parse::<Fork>().expect_err("a fork of the future");
         assert_eq!(
             refused.to_string(),
-            r#"unknown fork "heze"; this version of Phalanx supports phase0 to gloas"#
+            r#"unknown fork "zeta"; this version of Phalanx supports phase0 to heze"#
         );
-        assert_eq!(Fork::from_number(8), None);
-        let refused = Fork::try_from(8).expect_err("a fork of the future");
+        assert_eq!(Fork::from_number(9), None);
+        let refused = Fork::try_from(9).expect_err("a fork of the future");
         assert_eq!(
             refused.to_string(),
-            "unknown fork number 8; this version of Phalanx supports phase0 to gloas"
+            "unknown fork number 9; this version of Phalanx supports phase0 to heze"
         );
         assert!("".parse::<Fork>().is_err());
         assert!(Fork::try_from(u64::MAX).is_err());

@@ -11,6 +11,7 @@ pub use byte_string::{
     Address, Domain, Graffiti, Hash32, HexError, KzgCommitment, KzgProof, PublicKeyBytes, Root,
     SignatureBytes, Version,
 };
+pub(crate) use number::quoted_u16;
 pub use number::{
     CommitteeIndex, Epoch, Slot, SubcommitteeIndex, SyncCommitteePosition, ValidatorIndex, quoted_u64,
 };

@@ -14,9 +14,9 @@ use serde::de::DeserializeOwned;
 
 pub use self::blinding::EnvelopeSummary;
 pub(crate) use self::blobs::{BLOB_BYTES, MAX_BLOBS, split_off_blobs};
+pub(crate) use self::envelope::with_signature;
 use self::layout::Layout;
 pub use self::payload::{OwnPayload, PayloadSignature, SignedOwnPayload};
-use crate::fork::BlockForm;
 use crate::{
     Address, BeaconBlockHeader, Container, DecodeError, Fork, Graffiti, Hash32, Preset, Root, SignatureBytes,
     Slot, UnsupportedFork, ValidatorIndex,
@@ -137,9 +137,9 @@ struct Form {
 impl Form {
     /// Returns the form (preset, fork and `blinded` flag) that a proposal of this form has once it is signed.
     ///
-    /// In Gloas, `blinded` becomes true, because a signed block never includes its payload. In other forks, nothing changes.
+    /// From Gloas on, `blinded` becomes true, because a signed block never includes its payload. In earlier forks, nothing changes.
     fn signed(self) -> Form {
-        Form { blinded: self.blinded || self.fork.blocks() == Ok(BlockForm::Gloas), ..self }
+        Form { blinded: self.blinded || self.fork.has_envelopes(), ..self }
     }
 }
 

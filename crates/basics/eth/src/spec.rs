@@ -8,6 +8,7 @@ mod to_api;
 
 use serde::{Deserialize, Serialize};
 
+use crate::fork::title_case;
 use crate::primitives::quoted_u64;
 use crate::{Domain, DomainType, Epoch, Fork, ForkVersions, Preset, Root, Slot, Version, compute_domain};
 
@@ -53,16 +54,11 @@ pub struct NewerFork {
     pub name: String,
 }
 
-/// A scheduled fork whose blocks this release cannot sign, because the fork is unknown or only partly supported.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the chain forks to {name} at epoch {epoch}, and this release cannot sign its blocks: upgrade before then"
-)]
-pub struct ForkWithoutBlocks {
-    /// The epoch at which the fork activates. The fork is too new for this release to sign its blocks.
-    pub epoch: Epoch,
-    /// The lower-case name of the fork whose blocks this release cannot sign.
-    pub name: String,
+impl NewerFork {
+    /// Returns the name as it is written in a sentence, such as `Izar`.
+    pub fn title(&self) -> String {
+        title_case(&self.name)
+    }
 }
 
 /// The times within a slot at which duties are due, in basis points of the slot duration (1 to 10,000).
@@ -117,7 +113,8 @@ pub struct Spec {
     pub shard_committee_period: u64,
     /// All known forks in order, the first at epoch 0. Includes forks that are not scheduled.
     pub forks: Vec<ScheduledFork>,
-    /// The first scheduled fork that is not in [`Fork::ALL`]. A scheduled change of the slot duration also counts as an unknown fork.
+    /// The first scheduled fork that is not in [`Fork::ALL`], or whose version is not known. A scheduled change of the slot duration also
+    /// counts as an unknown fork.
     pub newer_fork: Option<NewerFork>,
     /// How far into its slot each duty is due. Applies to slots before the Gloas fork; later slots use `due_gloas`.
     pub due: DueTimes,
@@ -166,6 +163,25 @@ impl Spec {
         self.scheduled_at(epoch).fork
     }
 
+    /// Returns the fork that is active in `slot`.
+    pub fn fork_at_slot(&self, slot: Slot) -> Fork {
+        self.fork_at(self.epoch_of(slot))
+    }
+
+    /// Returns the first epoch of `fork`, or `None` if it is not scheduled.
+    pub fn fork_epoch(&self, fork: Fork) -> Option<Epoch> {
+        let known =
+            self.forks.iter().find(|scheduled| scheduled.fork == fork).map(|scheduled| scheduled.epoch);
+        let without_version = self.newer_fork.as_ref().filter(|newer| newer.name == fork.name());
+        known.or(without_version.map(|newer| newer.epoch)).filter(|epoch| *epoch != FAR_FUTURE_EPOCH)
+    }
+
+    /// Returns the start of `epoch` in Unix seconds, saturating on overflow.
+    pub fn unix_time_of(&self, epoch: Epoch) -> u64 {
+        let epoch_ms = self.slots_per_epoch.saturating_mul(self.slot_duration_ms);
+        self.genesis.genesis_time.saturating_add(epoch.0.saturating_mul(epoch_ms) / 1_000)
+    }
+
     /// Returns the fork version that is active in `epoch`.
     pub fn fork_version_at(&self, epoch: Epoch) -> Version {
         self.scheduled_at(epoch).version
@@ -183,23 +199,13 @@ impl Spec {
         }
     }
 
-    /// Returns the first scheduled fork whose blocks this release cannot sign.
-    pub fn fork_without_blocks(&self) -> Option<ForkWithoutBlocks> {
-        let is_ahead = |scheduled: &&ScheduledFork| {
-            scheduled.epoch != FAR_FUTURE_EPOCH && scheduled.fork.has_newer_blocks()
-        };
-        let known = self.forks.iter().filter(is_ahead);
-        let known = known.map(|scheduled| (scheduled.epoch, scheduled.fork.name().to_owned()));
-        let unknown = self.newer_fork.iter().map(|newer| (newer.epoch, newer.name.clone()));
-        let (epoch, name) = known.chain(unknown).min_by_key(|(epoch, _)| *epoch)?;
-        Some(ForkWithoutBlocks { epoch, name })
-    }
-
     /// Whether `other` schedules a fork that this configuration omits or schedules for a different epoch. Forks that are missing from
     /// `other` are ignored, because it may come from an older beacon node.
     pub fn is_outdated_by(&self, other: &Spec) -> bool {
         let is_new = |fork: &ScheduledFork| fork.epoch != FAR_FUTURE_EPOCH && !self.forks.contains(fork);
-        other.forks.iter().any(is_new) || (other.newer_fork.is_some() && other.newer_fork != self.newer_fork)
+        let is_unheard_of =
+            |newer: &NewerFork| !self.scheduled_forks().contains(&(newer.name.clone(), newer.epoch));
+        other.forks.iter().any(is_new) || other.newer_fork.as_ref().is_some_and(is_unheard_of)
     }
 
     /// The epoch a slot belongs to.
@@ -311,7 +317,7 @@ impl Spec {
     }
 
     fn due_at(&self, slot: Slot) -> &DueTimes {
-        if self.fork_at(self.epoch_of(slot)).is_due_early() { &self.due_gloas } else { &self.due }
+        if self.fork_at_slot(slot).is_due_early() { &self.due_gloas } else { &self.due }
     }
 
     /// Converts basis points of a slot to nanoseconds, rounded down to whole milliseconds as in the consensus specification's

@@ -188,8 +188,8 @@ pub(crate) fn content(proposal: &Proposal) -> Result<Content, DecodeError> {
     match (proposal.preset(), proposal.fork() >= Fork::Gloas) {
         (Preset::Mainnet, false) => mainnet::fulu::content(proposal.to_ssz()),
         (Preset::Minimal, false) => minimal::fulu::content(proposal.to_ssz()),
-        (Preset::Mainnet, true) => mainnet::gloas::content(proposal.to_ssz()),
-        (Preset::Minimal, true) => minimal::gloas::content(proposal.to_ssz()),
+        (Preset::Mainnet, true) => mainnet::gloas::content(proposal.fork(), proposal.to_ssz()),
+        (Preset::Minimal, true) => minimal::gloas::content(proposal.fork(), proposal.to_ssz()),
     }
 }
 

@@ -55,8 +55,8 @@ pub enum Event {
         /// payload has arrived, so it is sent again now that it has.
         head: Option<Box<Event>>,
     },
-    PayloadVote(PayloadAttestationMessage),
-    Preferences(SignedProposerPreferences),
+    PayloadVote(Fork, PayloadAttestationMessage),
+    Preferences(Fork, SignedProposerPreferences),
 }
 
 /// A chain reorg: the head has switched to another branch.
@@ -119,8 +119,8 @@ impl Event {
             Event::Exit(_) => "voluntary_exit",
             Event::Slashing(_) => "attester_slashing",
             Event::Payload { .. } => "execution_payload",
-            Event::PayloadVote(_) => "payload_attestation_message",
-            Event::Preferences(_) => "proposer_preferences",
+            Event::PayloadVote(..) => "payload_attestation_message",
+            Event::Preferences(..) => "proposer_preferences",
         }
     }
 
@@ -215,8 +215,8 @@ impl Event {
                 "block_root": block,
                 "execution_optimistic": false,
             }),
-            Event::PayloadVote(vote) => json!({ "version": Fork::Gloas, "data": vote }),
-            Event::Preferences(preferences) => json!({ "version": Fork::Gloas, "data": preferences }),
+            Event::PayloadVote(fork, vote) => json!({ "version": fork, "data": vote }),
+            Event::Preferences(fork, preferences) => json!({ "version": fork, "data": preferences }),
         }
     }
 }

@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 
-use eth::containers::gloas::SignedExecutionPayloadEnvelope;
 use eth::{
     Container, DomainType, Root, SignatureBytes, SingleAttestation, Slot, Spec, SyncCommitteeMessage,
     ValidatorIndex, epoch_root, signing_root,
@@ -68,7 +67,7 @@ async fn propose(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
     // From Gloas on, the payload follows its block.
     let Some(message) = shared.state().produced_payload(node.number, slot, &root) else { return };
     let signature = sign(spec, proposer, DomainType::BeaconBuilder, slot, message.root());
-    let signed = SignedExecutionPayloadEnvelope { message, signature };
+    let signed = message.sign(signature);
     validation::messages(shared, vec![ReceivedPayload::new(signed, BlobSource::BeaconNode(node.number))])
         .await;
 }

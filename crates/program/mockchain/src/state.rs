@@ -29,10 +29,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bls::PublicKey;
-use eth::containers::gloas::SignedExecutionPayloadEnvelope;
 use eth::{
     Address, AttestationData, BeaconBlockHeader, Epoch, Fork, Proposal, ProposerPreferences, PublicKeyBytes,
-    Root, SignedProposal, SignedValidatorRegistration, Slot, Spec, ValidatorIndex,
+    Root, SignedPayloadEnvelope, SignedProposal, SignedValidatorRegistration, Slot, Spec, ValidatorIndex,
 };
 
 pub(crate) use aggregates::ReceivedAggregate;
@@ -95,7 +94,7 @@ pub(crate) struct ChainState {
     /// The latest blocks in full.
     bodies: VecDeque<SignedProposal>,
     /// The latest payloads that arrived separately from their blocks (Gloas).
-    payloads: VecDeque<SignedExecutionPayloadEnvelope>,
+    payloads: VecDeque<SignedPayloadEnvelope>,
 }
 
 impl ChainState {

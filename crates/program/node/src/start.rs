@@ -318,7 +318,7 @@ async fn wait_for_beacon_node(
                 if logged.is_some() {
                     tracing::info!(topic = "app", waited_s, "Beacon node is now reachable");
                 }
-                if let Some(fork) = chain.spec.fork_without_blocks() {
+                if let Some(fork) = &chain.spec.newer_fork {
                     tracing::warn!(topic = "app", text = %fork, "Upgrade required before the next fork");
                 }
                 return Ok(Some(chain));

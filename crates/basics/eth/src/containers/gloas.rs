@@ -4,22 +4,18 @@
 use libssz_derive::{HashTreeRoot, SszDecode, SszEncode};
 use serde::{Deserialize, Serialize};
 
+use super::envelope::{Envelope, SignedEnvelope, SignedEnvelopeContents};
 use super::operations::{ConsolidationRequest, DepositRequest, Withdrawal, WithdrawalRequest};
-use crate::collection::{ByteList, ByteVector, List, ProgressiveBytes, ProgressiveList};
+use crate::collection::{ByteList, ByteVector, ProgressiveBytes, ProgressiveList};
+use crate::container::Field;
 use crate::primitives::quoted_u64;
-use crate::proposal::{BLOB_BYTES, MAX_BLOBS};
 use crate::{
-    Address, AttestationData, BeaconBlockHeader, Container, Hash32, KzgCommitment, KzgProof, PublicKeyBytes,
-    Root, SignatureBytes, Slot, Uint256, ValidatorIndex,
+    Address, AttestationData, BeaconBlockHeader, Container, Hash32, KzgCommitment, PublicKeyBytes, Root,
+    SignatureBytes, Slot, Uint256, ValidatorIndex,
 };
 
 /// `BUILDER_INDEX_SELF_BUILD`: the builder index that a bid has when the proposer builds the payload itself.
 pub const SELF_BUILD: u64 = u64::MAX;
-
-/// The KZG proofs for the cells of a block's blobs. The limit is `FIELD_ELEMENTS_PER_EXT_BLOB * MAX_BLOB_COMMITMENTS_PER_BLOCK`.
-pub type CellProofs = List<KzgProof, 33_554_432>;
-/// A block's blobs, each of `FIELD_ELEMENTS_PER_BLOB` elements of 32 bytes.
-pub type Blobs = List<ByteVector<BLOB_BYTES>, MAX_BLOBS>;
 
 /// An attestation that lists its attesters by validator index.
 #[derive(
@@ -207,26 +203,14 @@ pub struct ExecutionPayload {
     pub slot_number: u64,
 }
 
-/// The payload that a block's bid committed to. The bidder signs this envelope and publishes it after the block.
-#[derive(
-    Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
-)]
-#[ssz(progressive_container)]
-pub struct ExecutionPayloadEnvelope {
-    /// The execution block, with its transactions, that the beacon block's bid committed to.
-    pub payload: ExecutionPayload,
-    /// The payload's requests to the beacon chain.
-    pub execution_requests: ExecutionRequests,
-    /// The builder's index, or [`SELF_BUILD`] if the proposer built the payload.
-    #[serde(with = "quoted_u64")]
-    pub builder_index: u64,
-    /// The root of the beacon block whose bid committed to this payload.
-    pub beacon_block_root: Root,
-    /// The parent root of the beacon block that this payload belongs to.
-    pub parent_beacon_block_root: Root,
-}
+/// The payload that a block's bid committed to.
+pub type ExecutionPayloadEnvelope = Envelope<ExecutionPayload, ExecutionRequests>;
+/// A payload envelope with its builder's signature.
+pub type SignedExecutionPayloadEnvelope = SignedEnvelope<ExecutionPayloadEnvelope>;
+/// A signed payload envelope with its blobs.
+pub type SignedExecutionPayloadEnvelopeContents = SignedEnvelopeContents<ExecutionPayloadEnvelope>;
 
-impl ExecutionPayloadEnvelope {
+impl<R: Field> Envelope<ExecutionPayload, R> {
     /// Whether this envelope matches `bid` and `block` in every field that can be checked without the beacon state.
     pub fn is_promised_by(&self, bid: &ExecutionPayloadBid, block: &BeaconBlockHeader) -> bool {
         let payload = &self.payload;
@@ -240,30 +224,4 @@ impl ExecutionPayloadEnvelope {
             && payload.prev_randao == bid.prev_randao
             && payload.gas_limit == bid.gas_limit
     }
-}
-
-/// A payload envelope with its builder's signature.
-#[derive(
-    Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
-)]
-pub struct SignedExecutionPayloadEnvelope {
-    /// The data that `signature` covers: the execution payload, with its builder's index and its beacon block's root.
-    pub message: ExecutionPayloadEnvelope,
-    /// The signature over the envelope, in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain of the slot's epoch. The proposer
-    /// signs if it built the payload itself.
-    pub signature: SignatureBytes,
-}
-
-/// A signed execution payload with its blobs and their KZG proofs. Used to publish the payload through a beacon node that did not build it,
-/// and so does not have the blobs.
-#[derive(
-    Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
-)]
-pub struct SignedExecutionPayloadEnvelopeContents {
-    /// The execution payload that `blobs` belong to, signed by whoever built it.
-    pub signed_execution_payload_envelope: SignedExecutionPayloadEnvelope,
-    /// A proof for each cell of each blob.
-    pub kzg_proofs: CellProofs,
-    /// The blobs.
-    pub blobs: Blobs,
 }

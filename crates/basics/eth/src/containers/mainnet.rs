@@ -28,6 +28,8 @@ pub mod electra;
 pub mod fulu;
 #[path = "sized/gloas.rs"]
 pub mod gloas;
+#[path = "sized/heze.rs"]
+pub mod heze;
 #[path = "sized/payload.rs"]
 pub mod payload;
 #[path = "sized/sync.rs"]

@@ -112,3 +112,16 @@ pub mod quoted_u64 {
         deserializer.deserialize_any(Visitor)
     }
 }
+
+/// Like [`quoted_u64`], for a `u16`.
+pub(crate) mod quoted_u16 {
+    use super::*;
+
+    pub(crate) fn serialize<S: Serializer>(value: &u16, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(value)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
+        u16::try_from(quoted_u64::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+    }
+}

@@ -6,7 +6,6 @@
 use super::envelope::{append, offsets};
 use super::{OwnPayload, Proposal, payload};
 use crate::containers::{mainnet, minimal};
-use crate::fork::BlockForm;
 use crate::{Address, Container, DecodeError, Fork, Preset, Root};
 
 /// Describes a self-built payload envelope (Gloas): its root, its fee recipient, and whether it has transactions. The block does not reveal
@@ -83,7 +82,7 @@ impl Proposal {
     ) -> Result<Proposal, DecodeError> {
         let mut proposal = Proposal::from_ssz(preset, fork, true, ssz)?;
         let parts = &mut proposal.parts;
-        match (fork.blocks()? == BlockForm::Gloas, summary) {
+        match (fork.has_envelopes(), summary) {
             (true, Some(summary)) if parts.is_self_built => {
                 parts.own_payload_root = Some(summary.root);
                 parts.fee_recipient = summary.fee_recipient;
@@ -106,7 +105,7 @@ impl Proposal {
     /// The blobs are not restored. Returns `None` if the envelope does not belong to this block.
     pub fn with_envelope(&self, payload: &OwnPayload) -> Option<Proposal> {
         const FOUR_OFFSETS: usize = 16;
-        let envelope = payload.envelope().to_ssz();
+        let envelope = payload.envelope_ssz();
         let middle = FOUR_OFFSETS + self.ssz.len();
         let end = middle + envelope.len();
         let offsets =
@@ -114,7 +113,7 @@ impl Proposal {
         let mut ssz = Vec::with_capacity(end);
         append(&mut ssz, offsets);
         ssz.extend_from_slice(&self.ssz);
-        ssz.extend(envelope);
+        ssz.extend_from_slice(envelope);
         Proposal::from_ssz(self.preset(), self.fork(), false, &ssz)
             .ok()
             .filter(|whole| self.is_blinded_form_of(whole))

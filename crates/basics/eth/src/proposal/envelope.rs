@@ -42,6 +42,11 @@ pub(super) fn close(blinded: bool, unsigned: &[u8], signature: &SignatureBytes) 
     signed
 }
 
+/// Returns the SSZ of a signed container whose message, of variable size, has the SSZ `message`.
+pub(crate) fn with_signature(message: &[u8], signature: &SignatureBytes) -> Vec<u8> {
+    close(true, message, signature)
+}
+
 /// Splits a signed proposal's SSZ into the unsigned SSZ and the signature. Validates only the bytes that it removes, so the caller must
 /// decode the rest.
 pub(super) fn open(blinded: bool, signed: &[u8]) -> Result<(Vec<u8>, SignatureBytes), DecodeError> {

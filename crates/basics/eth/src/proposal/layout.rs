@@ -43,6 +43,10 @@ impl Layout {
             (BlockForm::Gloas, Preset::Minimal, false) => Layout::of::<minimal::gloas::BlockContents>(),
             (BlockForm::Gloas, Preset::Mainnet, true) => Layout::of::<mainnet::gloas::BeaconBlock>(),
             (BlockForm::Gloas, Preset::Minimal, true) => Layout::of::<minimal::gloas::BeaconBlock>(),
+            (BlockForm::Heze, Preset::Mainnet, false) => Layout::of::<mainnet::heze::BlockContents>(),
+            (BlockForm::Heze, Preset::Minimal, false) => Layout::of::<minimal::heze::BlockContents>(),
+            (BlockForm::Heze, Preset::Mainnet, true) => Layout::of::<mainnet::heze::BeaconBlock>(),
+            (BlockForm::Heze, Preset::Minimal, true) => Layout::of::<minimal::heze::BeaconBlock>(),
         })
     }
 

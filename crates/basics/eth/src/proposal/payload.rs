@@ -21,10 +21,10 @@ use std::sync::Arc;
 
 use super::Proposal;
 use super::envelope::{self, CONTENTS, append, offsets};
-use crate::containers::gloas::{
-    ExecutionPayloadEnvelope, SignedExecutionPayloadEnvelope, SignedExecutionPayloadEnvelopeContents,
+use crate::{
+    Fork, PayloadEnvelope, PublishedPayload, Root, SignatureBytes, SignedPayloadEnvelope, Slot,
+    ValidatorIndex,
 };
-use crate::{Container, DecodeError, Fork, Root, SignatureBytes, Slot, ValidatorIndex};
 
 /// A self-built execution payload with its blobs, which the proposer signs separately from the block. Cheap to clone.
 #[derive(Clone, PartialEq, Eq)]
@@ -49,40 +49,10 @@ pub struct PayloadSignature {
     pub signature: SignatureBytes,
 }
 
-impl PayloadSignature {
-    /// Extracts the signature from a signed payload's SSZ. The container is `SignedExecutionPayloadEnvelopeContents` if `with_blobs` is
-    /// set, and `SignedExecutionPayloadEnvelope` otherwise.
-    ///
-    /// # Errors
-    /// The bytes are invalid.
-    pub fn from_ssz(with_blobs: bool, ssz: &[u8]) -> Result<PayloadSignature, DecodeError> {
-        let signed = match with_blobs {
-            true => SignedExecutionPayloadEnvelopeContents::from_ssz(ssz)?.signed_execution_payload_envelope,
-            false => SignedExecutionPayloadEnvelope::from_ssz(ssz)?,
-        };
-        Ok(PayloadSignature::of(&signed))
-    }
-
-    /// Extracts the signature from a signed payload's Beacon API JSON. The JSON must be a `SignedExecutionPayloadEnvelopeContents` if
-    /// `with_blobs` is set, and a `SignedExecutionPayloadEnvelope` otherwise.
-    ///
-    /// # Errors
-    /// The JSON is invalid.
-    pub fn from_json(with_blobs: bool, json: &[u8]) -> Result<PayloadSignature, DecodeError> {
-        let signed = match with_blobs {
-            true => {
-                let contents: SignedExecutionPayloadEnvelopeContents = serde_json::from_slice(json)?;
-                contents.signed_execution_payload_envelope
-            }
-            false => serde_json::from_slice(json)?,
-        };
-        Ok(PayloadSignature::of(&signed))
-    }
-
-    fn of(signed: &SignedExecutionPayloadEnvelope) -> PayloadSignature {
-        let SignedExecutionPayloadEnvelope { message, signature } = signed;
-        let slot = Slot(message.payload.slot_number);
-        PayloadSignature { slot, root: message.root(), signature: *signature }
+impl From<&SignedPayloadEnvelope> for PayloadSignature {
+    fn from(signed: &SignedPayloadEnvelope) -> PayloadSignature {
+        let SignedPayloadEnvelope { message, signature } = signed;
+        PayloadSignature { slot: message.slot(), root: message.root(), signature: *signature }
     }
 }
 
@@ -113,22 +83,18 @@ impl OwnPayload {
     }
 
     /// Creates a payload from an envelope without blobs. Validator clients receive this form when the beacon node keeps the blobs.
-    pub fn of_envelope(
-        fork: Fork,
-        proposer_index: ValidatorIndex,
-        envelope: &ExecutionPayloadEnvelope,
-    ) -> OwnPayload {
+    pub fn of_envelope(proposer_index: ValidatorIndex, envelope: &PayloadEnvelope) -> OwnPayload {
         let bytes = envelope.to_ssz();
         let end = CONTENTS + u32::try_from(bytes.len()).expect("an envelope that was read is below 4 GiB");
         let mut ssz = Vec::with_capacity(end as usize);
         append(&mut ssz, [CONTENTS, end, end]);
         ssz.extend_from_slice(&bytes);
         OwnPayload {
-            fork,
-            slot: Slot(envelope.payload.slot_number),
+            fork: envelope.fork(),
+            slot: envelope.slot(),
             proposer_index,
             root: envelope.root(),
-            block_root: envelope.beacon_block_root,
+            block_root: envelope.block_root(),
             has_blobs: false,
             ssz: ssz.into(),
         }
@@ -166,11 +132,16 @@ impl OwnPayload {
     }
 
     /// Decodes and returns the payload envelope, which is the object that the proposer signs.
-    pub fn envelope(&self) -> ExecutionPayloadEnvelope {
+    pub fn envelope(&self) -> PayloadEnvelope {
+        PayloadEnvelope::from_ssz(self.fork, self.envelope_ssz())
+            .expect("it was decoded when the proposal was made")
+    }
+
+    /// Returns the SSZ of the payload envelope.
+    pub fn envelope_ssz(&self) -> &[u8] {
         let mut rest = &self.ssz[..];
         let [envelope, proofs, _] = offsets(&mut rest).expect("it was written with three offsets");
-        ExecutionPayloadEnvelope::from_ssz(&self.ssz[envelope as usize..proofs as usize])
-            .expect("it was decoded when the proposal was made")
+        &self.ssz[envelope as usize..proofs as usize]
     }
 
     /// Attaches a signature over [`OwnPayload::root`], in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain of the slot's
@@ -196,23 +167,16 @@ impl SignedOwnPayload {
     pub fn to_ssz(&self) -> Vec<u8> {
         match self.payload.has_blobs {
             true => envelope::close(false, &self.payload.ssz, &self.signature),
-            false => self.alone().to_ssz(),
+            false => envelope::with_signature(self.payload.envelope_ssz(), &self.signature),
         }
-    }
-
-    fn alone(&self) -> SignedExecutionPayloadEnvelope {
-        SignedExecutionPayloadEnvelope { message: self.payload.envelope(), signature: self.signature }
     }
 
     /// Encodes the payload as Beacon API JSON: a `SignedExecutionPayloadEnvelopeContents`, or a `SignedExecutionPayloadEnvelope` if the
     /// blobs are not included.
     pub fn to_json(&self) -> Vec<u8> {
-        if !self.payload.has_blobs {
-            return serde_json::to_vec(&self.alone()).expect("containers are writable");
-        }
-        let contents = SignedExecutionPayloadEnvelopeContents::from_ssz(&self.to_ssz())
+        let published = PublishedPayload::from_ssz(self.payload.fork, self.payload.has_blobs, &self.to_ssz())
             .expect("it was decoded when the proposal was made");
-        serde_json::to_vec(&contents).expect("containers are writable")
+        serde_json::to_vec(&published).expect("containers are writable")
     }
 }
 

@@ -1,8 +1,8 @@
 //! Consensus specification constants that Phalanx does not use itself, but that validator clients compare with their own. Each entry is a
-//! key, its mainnet value and its minimal value. Copied from `presets/*/` and `configs/` in ethereum/consensus-specs as of August 2026, up
-//! to and including Gloas.
+//! key, its mainnet value and its minimal value. Copied from `presets/*/` and `configs/` in ethereum/consensus-specs 1.7.8, up to and including
+//! Heze.
 
-pub(super) const CONSTANTS: [(&str, &str, &str); 125] = [
+pub(super) const CONSTANTS: [(&str, &str, &str); 127] = [
     // preset, phase0
     ("TARGET_COMMITTEE_SIZE", "128", "4"),
     ("SHUFFLE_ROUND_COUNT", "90", "10"),
@@ -81,6 +81,9 @@ pub(super) const CONSTANTS: [(&str, &str, &str); 125] = [
     ("MAX_BUILDER_DEPOSIT_REQUESTS_PER_PAYLOAD", "64", "64"),
     ("MAX_BUILDER_EXIT_REQUESTS_PER_PAYLOAD", "16", "16"),
     ("MAX_BUILDERS_PER_WITHDRAWALS_SWEEP", "16384", "16"),
+    // preset, heze
+    ("MAX_VALIDATOR_PQ_REGISTRATION_REQUESTS_PER_PAYLOAD", "1024", "1024"),
+    ("MAX_BUILDER_PQ_REGISTRATION_REQUESTS_PER_PAYLOAD", "1024", "1024"),
     // configuration
     (
         "TERMINAL_TOTAL_DIFFICULTY",

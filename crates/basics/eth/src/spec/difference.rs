@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use super::from_api::{epoch_key, version_key};
-use super::{DueTimes, FAR_FUTURE_EPOCH, Spec};
+use super::{DueTimes, FAR_FUTURE_EPOCH, NewerFork, Spec};
 use crate::{Epoch, Fork};
 
 /// The first mismatch between a beacon node's configuration and the known chain configuration.
@@ -27,24 +27,32 @@ impl Spec {
     pub fn require_same(&self, reported: &Spec, until: Epoch) -> Result<(), Difference> {
         self.require_same_constants(reported)?;
         for fork in Fork::ALL {
-            let epoch_in = |spec: &Spec| {
-                let scheduled = spec.forks.iter().find(|scheduled| scheduled.fork == fork);
-                scheduled.map_or(FAR_FUTURE_EPOCH, |scheduled| scheduled.epoch)
-            };
-            if !has_begun(epoch_in(self).min(epoch_in(reported)), until) {
+            let [ours, theirs] =
+                [self, reported].map(|spec| spec.fork_epoch(fork).unwrap_or(FAR_FUTURE_EPOCH));
+            if !has_begun(ours.min(theirs), until) {
                 continue;
             }
-            same(&epoch_key(fork), shown(epoch_in(self)), shown(epoch_in(reported)))?;
-            same(&version_key(fork), self.version_of(fork), reported.version_of(fork))?;
-        }
-        let [ours, theirs] = [self, reported]
-            .map(|spec| spec.newer_fork.as_ref().map_or(FAR_FUTURE_EPOCH, |newer| newer.epoch));
-        match reported.newer_fork.as_ref().or(self.newer_fork.as_ref()) {
-            Some(newer) if has_begun(ours.min(theirs), until) => {
-                same(&format!("{}_FORK_EPOCH", newer.name.to_uppercase()), shown(ours), shown(theirs))
+            same(&epoch_key(fork), shown(ours), shown(theirs))?;
+            if self.has_version_of(fork) && reported.has_version_of(fork) {
+                same(&version_key(fork), self.version_of(fork), reported.version_of(fork))?;
             }
-            _ => Ok(()),
         }
+
+        let [ours, theirs] = [self, reported].map(Spec::fork_with_unknown_name);
+        let Some(newer) = theirs.or(ours) else { return Ok(()) };
+        let [ours, theirs] = [ours, theirs].map(|fork| fork.map_or(FAR_FUTURE_EPOCH, |fork| fork.epoch));
+        if !has_begun(ours.min(theirs), until) {
+            return Ok(());
+        }
+        same(&format!("{}_FORK_EPOCH", newer.name.to_uppercase()), shown(ours), shown(theirs))
+    }
+
+    fn has_version_of(&self, fork: Fork) -> bool {
+        self.forks.iter().any(|scheduled| scheduled.fork == fork)
+    }
+
+    fn fork_with_unknown_name(&self) -> Option<&NewerFork> {
+        self.newer_fork.as_ref().filter(|newer| newer.name.parse::<Fork>().is_err())
     }
 
     fn require_same_constants(&self, reported: &Spec) -> Result<(), Difference> {

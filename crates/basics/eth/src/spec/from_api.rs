@@ -128,12 +128,14 @@ impl SpecFields<'_> {
 
     /// Returns the earliest scheduled upgrade that this release cannot follow: a fork with an unknown name, or a change of the slot
     /// duration. The latter is reported as a fork named `new_slot_duration`.
+    ///
+    /// A known fork counts too if its version is missing. A release that does not know a fork stores only its name and epoch.
     fn newer_fork(&self) -> Result<Option<NewerFork>, SpecError> {
         let change = self.slot_duration_change()?;
         let mut first = change.map(|epoch| NewerFork { epoch, name: "new_slot_duration".to_owned() });
         for key in self.0.keys() {
             let Some(name) = key.strip_suffix("_FORK_EPOCH").map(str::to_lowercase) else { continue };
-            if name.parse::<Fork>().is_ok() {
+            if name.parse().is_ok_and(|fork| self.0.contains_key(&version_key(fork))) {
                 continue;
             }
             let epoch: Epoch = self.parse(key, "an epoch")?;

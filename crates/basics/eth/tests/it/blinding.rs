@@ -23,7 +23,7 @@ const USUAL: Shape = Shape { slot: 7, transactions: 3, commitments: 2, blobs: 2 
 fn forms() -> impl Iterator<Item = (Preset, Fork)> {
     [Preset::Mainnet, Preset::Minimal]
         .into_iter()
-        .flat_map(|preset| [Fork::Electra, Fork::Fulu, Fork::Gloas].map(|fork| (preset, fork)))
+        .flat_map(|preset| [Fork::Electra, Fork::Fulu, Fork::Gloas, Fork::Heze].map(|fork| (preset, fork)))
 }
 
 /// The whole block, and its root as the container computes it.
@@ -74,8 +74,10 @@ fn built((preset, fork): (Preset, Fork), shape: Shape) -> (Proposal, Root) {
         (Preset::Minimal, Fork::Electra) => before_gloas!(minimal::electra::BlockContents),
         (Preset::Mainnet, Fork::Fulu) => before_gloas!(mainnet::fulu::BlockContents),
         (Preset::Minimal, Fork::Fulu) => before_gloas!(minimal::fulu::BlockContents),
-        (Preset::Mainnet, _) => gloas!(mainnet::gloas::BlockContents),
-        (Preset::Minimal, _) => gloas!(minimal::gloas::BlockContents),
+        (Preset::Mainnet, Fork::Gloas) => gloas!(mainnet::gloas::BlockContents),
+        (Preset::Minimal, Fork::Gloas) => gloas!(minimal::gloas::BlockContents),
+        (Preset::Mainnet, _) => gloas!(mainnet::heze::BlockContents),
+        (Preset::Minimal, _) => gloas!(minimal::heze::BlockContents),
     }
 }
 
@@ -96,7 +98,7 @@ fn a_blinded_block_is_small_and_keeps_its_root_and_all_that_is_validated() {
         assert_eq!((held.header(), held.fee_recipient()), (whole.header(), RECIPIENT));
         assert_eq!(
             (held.envelope_summary(), held.is_self_built()),
-            (whole.envelope_summary(), form.1 == Fork::Gloas)
+            (whole.envelope_summary(), form.1 >= Fork::Gloas)
         );
         assert!(held.blinded() && held.is_payload_held() && !whole.is_payload_held());
         assert!(
@@ -156,7 +158,7 @@ fn a_held_block_matches_only_its_own_whole_block() {
         }
         assert_eq!(
             matches(Shape { blobs: 0, ..USUAL }),
-            form.1 == Fork::Gloas,
+            form.1 >= Fork::Gloas,
             "only an envelope travels without its blobs"
         );
         assert!(!held.is_blinded_form_of(&held));

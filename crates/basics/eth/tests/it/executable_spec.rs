@@ -3,17 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use eth::containers::gloas::ExecutionPayloadEnvelope;
 use eth::{
     AggregateAndProof, AttestationData, BeaconBlockHeader, BuilderRequestAuth, Container,
-    ContributionAndProof, DepositMessage, DomainType, Epoch, Fork, Genesis, PayloadAttestationData, Preset,
-    ProposerPreferences, Root, SignatureBytes, Slot, Spec, SubcommitteeIndex, SyncAggregatorSelectionData,
-    SyncCommitteeMessage, SyncCommitteePosition, SyncDuty, ValidatorRegistration, VoluntaryExit,
+    ContributionAndProof, DepositMessage, DomainType, Epoch, Fork, Genesis, PayloadAttestationData,
+    PayloadEnvelope, Preset, ProposerPreferences, Root, SignatureBytes, Slot, Spec, SubcommitteeIndex,
+    SyncAggregatorSelectionData, SyncCommitteeMessage, SyncCommitteePosition, SyncDuty,
+    ValidatorRegistration, VoluntaryExit,
 };
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::ssz_static::{FORKS, directory, lodestar_directory};
+use crate::ssz_static::{FORKS, SINCE_GLOAS, directory, lodestar_directory};
 
 #[test]
 #[ignore = "needs the vectors of the executable specification"]
@@ -34,9 +34,9 @@ fn signing_roots_are_those_of_the_specification() {
 /// A client's release shows what the network runs, should the specification have moved on or lag behind.
 #[test]
 #[ignore = "needs Lodestar's vectors"]
-fn gloas_signing_roots_are_those_of_lodestar() {
-    for chain in chains().iter().filter(|chain| chain.fork == Fork::Gloas) {
-        let file = lodestar_directory().join(format!("{}/gloas/signed.json", chain.preset));
+fn signing_roots_since_gloas_are_those_of_lodestar() {
+    for chain in chains().iter().filter(|chain| SINCE_GLOAS.contains(&chain.fork)) {
+        let file = lodestar_directory().join(format!("{}/{}/signed.json", chain.preset, chain.fork));
         let text = std::fs::read(&file).unwrap_or_else(|why| panic!("{}: {why}", file.display()));
         let signed: Vec<Signed> = serde_json::from_slice(&text).expect("signed.json");
         assert_eq!(signed.len(), 7 * 8, "{chain}");
@@ -58,7 +58,7 @@ fn duties_are_due_when_the_specification_says() {
         assert_eq!(chain.spec.sync_message_due_ns(slot), due.sync_message * NS_PER_MS, "{chain}");
         assert_eq!(chain.spec.contribution_due_ns(slot), due.contribution * NS_PER_MS, "{chain}");
         let payload = (chain.spec.payload_due_ns(), chain.spec.payload_attestation_due_ns());
-        assert_eq!(due.payload.is_some(), chain.fork == Fork::Gloas, "{chain}");
+        assert_eq!(due.payload.is_some(), chain.fork >= Fork::Gloas, "{chain}");
         assert_eq!(due.payload.unwrap_or(payload.0 / NS_PER_MS) * NS_PER_MS, payload.0, "{chain}");
         let votes = due.payload_attestation.unwrap_or(payload.1 / NS_PER_MS);
         assert_eq!(votes * NS_PER_MS, payload.1, "{chain}");
@@ -196,9 +196,8 @@ impl Chain {
                 (DomainType::PtcAttester, self.spec.epoch_of(data.slot), data.root())
             }
             "envelope" => {
-                let envelope: ExecutionPayloadEnvelope = read(ssz);
-                let slot = Slot(envelope.payload.slot_number);
-                (DomainType::BeaconBuilder, self.spec.epoch_of(slot), envelope.root())
+                let envelope = PayloadEnvelope::from_ssz(self.fork, ssz).expect("the vector is sound");
+                (DomainType::BeaconBuilder, self.spec.epoch_of(envelope.slot()), envelope.root())
             }
             "preferences" => {
                 let wishes: ProposerPreferences = read(ssz);

@@ -214,3 +214,28 @@ fn a_change_of_the_slot_duration_is_an_unknown_fork() {
         assert!(matches!(read("SLOT_DURATION_SCHEDULE", unreadable), Err(SpecError::Malformed { .. })));
     }
 }
+
+/// 0.9.0 did not know Heze, and stored its epoch without its version.
+#[test]
+fn a_fork_that_was_stored_without_its_version_stays_unknown_until_a_beacon_node_reports_it() {
+    for heze in [PRESENT.0 - 1, PRESENT.0 + 1] {
+        let mut response: BTreeMap<_, _> =
+            gloas_at(600).to_api().into_iter().map(|(key, text)| (key, json!(text))).collect();
+        response.insert("HEZE_FORK_EPOCH".to_owned(), json!(heze.to_string()));
+        let reported = Spec::from_api(&response, fulu().genesis).expect("a valid configuration");
+        response.remove("HEZE_FORK_VERSION");
+        let stored = Spec::from_api(&response, fulu().genesis).expect("a valid configuration");
+
+        assert!(stored.check_known(Epoch(heze)).is_err(), "its domain would be that of Gloas");
+        assert_eq!(reported.fork_at(Epoch(heze)), Fork::Heze);
+        assert!(stored.is_outdated_by(&reported) && !reported.is_outdated_by(&stored));
+
+        let (chain, outdated) = (known(stored), gloas_at(600));
+        for main in
+            [[Some(&reported), None], [Some(&outdated), Some(&reported)], [Some(&reported), Some(&outdated)]]
+        {
+            assert_eq!(chain.follow_at_start(&main, PRESENT).as_ref(), Some(&reported), "Heze at {heze}");
+            assert_eq!(chain.follow(&main, PRESENT).as_ref(), Some(&reported), "Heze at {heze}");
+        }
+    }
+}

@@ -6,8 +6,8 @@ use eth::containers::gloas::{
 };
 use eth::containers::minimal::gloas::{BeaconBlock, BlockContents, SignedBeaconBlock};
 use eth::{
-    Address, Container, Fork, Hash32, KzgCommitment, KzgProof, OwnPayload, PayloadSignature, Preset,
-    Proposal, Root, SignatureBytes, SignedProposal, Slot,
+    Address, Container, Fork, Hash32, KzgCommitment, KzgProof, OwnPayload, PayloadEnvelope, PayloadSignature,
+    Preset, Proposal, PublishedPayload, Root, SignatureBytes, SignedProposal, Slot,
 };
 
 /// A block with the payload that its bid promises, and one blob.
@@ -79,8 +79,8 @@ fn the_payload_is_signed_on_its_own() {
     let payload = proposal(&contents).own_payload().expect("a full block has one");
     assert_eq!(payload.root(), contents.execution_payload_envelope.root());
     assert_eq!((payload.block_root(), payload.slot()), (contents.block.root(), Slot(7)));
-    assert_eq!(payload.envelope(), contents.execution_payload_envelope);
-    let alone = OwnPayload::of_envelope(Fork::Gloas, payload.proposer_index(), &payload.envelope());
+    assert_eq!(payload.envelope(), PayloadEnvelope::Gloas(contents.execution_payload_envelope.clone()));
+    let alone = OwnPayload::of_envelope(payload.proposer_index(), &payload.envelope());
     assert_eq!(
         (alone.root(), alone.block_root(), alone.slot()),
         (payload.root(), payload.block_root(), Slot(7))
@@ -100,9 +100,15 @@ fn the_payload_is_signed_on_its_own() {
     let handed_in = PayloadSignature { slot: Slot(7), root, signature };
     let alone = (envelope.to_ssz(), serde_json::to_vec(envelope).expect("containers are writable"));
     for (with_blobs, (ssz, json)) in [(true, (signed.to_ssz(), signed.to_json())), (false, alone)] {
-        assert_eq!(PayloadSignature::from_ssz(with_blobs, &ssz).as_ref(), Ok(&handed_in));
-        assert_eq!(PayloadSignature::from_json(with_blobs, &json).as_ref(), Ok(&handed_in));
-        PayloadSignature::from_ssz(!with_blobs, &ssz).expect_err("the other container");
+        let published =
+            PublishedPayload::from_ssz(Fork::Gloas, with_blobs, &ssz).expect("it was encoded here");
+        assert_eq!(PayloadSignature::from(published.signed()), handed_in);
+        assert_eq!(PublishedPayload::from_json(Fork::Gloas, with_blobs, &json), Ok(published));
+        PublishedPayload::from_ssz(Fork::Gloas, !with_blobs, &ssz).expect_err("the other container");
+        for other in [Fork::Fulu, Fork::Heze] {
+            PublishedPayload::from_ssz(other, with_blobs, &ssz).expect_err("another fork's SSZ");
+            PublishedPayload::from_json(other, with_blobs, &json).expect_err("another fork's JSON");
+        }
     }
 
     let fulu = eth::containers::minimal::fulu::BlockContents::default();

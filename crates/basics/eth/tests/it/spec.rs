@@ -34,14 +34,14 @@ fn a_beacon_node_that_knows_no_fork_after_electra_is_usable() {
 
 #[test]
 fn an_unknown_fork_is_refused_from_its_first_epoch_on() {
-    let mut response = with("HEZE_FORK_EPOCH", json!("600000"));
+    let mut response = with("ZETA_FORK_EPOCH", json!("600000"));
     response.insert("EIP9999_FORK_EPOCH".to_owned(), json!("700000"));
     let spec = Spec::from_api(&response, genesis()).expect("usable until then");
     assert_eq!(spec.check_known(Epoch(599_999)), Ok(()));
     let refused = spec.check_known(Epoch(600_000)).expect_err("nothing of ours");
     assert_eq!(
         refused.to_string(),
-        "the chain forks to heze at epoch 600000, which this version of Phalanx does not support: upgrade before then"
+        "the chain forks to zeta at epoch 600000, which this version of Phalanx does not support: upgrade before then"
     );
     assert!(spec.check_known(Epoch(700_000)).is_err());
     assert_eq!(Spec::from_api(&values(spec.to_api()), genesis()), Ok(spec));
@@ -50,10 +50,10 @@ fn an_unknown_fork_is_refused_from_its_first_epoch_on() {
 #[test]
 fn an_unknown_fork_that_is_not_scheduled_is_never_refused() {
     let never = json!(FAR_FUTURE_EPOCH.to_string());
-    let spec = Spec::from_api(&with("HEZE_FORK_EPOCH", never), genesis()).expect("not scheduled");
+    let spec = Spec::from_api(&with("ZETA_FORK_EPOCH", never), genesis()).expect("not scheduled");
     assert_eq!(spec.check_known(Epoch(u64::MAX - 1)), Ok(()));
-    let malformed = Spec::from_api(&with("HEZE_FORK_EPOCH", json!("soon")), genesis());
-    assert!(matches!(malformed, Err(SpecError::Malformed { key, .. }) if key == "HEZE_FORK_EPOCH"));
+    let malformed = Spec::from_api(&with("ZETA_FORK_EPOCH", json!("soon")), genesis());
+    assert!(matches!(malformed, Err(SpecError::Malformed { key, .. }) if key == "ZETA_FORK_EPOCH"));
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn a_schedule_is_outdated_by_what_another_knows_and_not_by_what_it_lacks() {
     let gloas = newer.forks.iter_mut().find(|scheduled| scheduled.fork == Fork::Gloas).expect("a known fork");
     gloas.epoch = Epoch(1_000);
     assert!(older.is_outdated_by(&newer) && !newer.is_outdated_by(&older) && !newer.is_outdated_by(&newer));
-    let unknown = NewerFork { epoch: Epoch(2_000), name: "heze".to_owned() };
+    let unknown = NewerFork { epoch: Epoch(2_000), name: "zeta".to_owned() };
     let newest = Spec { newer_fork: Some(unknown), ..newer.clone() };
     assert!(newer.is_outdated_by(&newest) && !newest.is_outdated_by(&newer));
 }

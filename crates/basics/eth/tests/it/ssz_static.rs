@@ -1,22 +1,25 @@
 //! Every container against the executable specification of the consensus layer: vectors in the layout of its
-//! `ssz_static`, which `.ci/ssz-vectors` makes and `PHALANX_SSZ_STATIC` names. Those of Gloas are also checked against
+//! `ssz_static`, which `.ci/ssz-vectors` makes and `PHALANX_SSZ_STATIC` names. Those since Gloas are also checked against
 //! Lodestar's released types, whose vectors `.ci/lodestar-vectors` makes.
 
 use std::fmt::Debug;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use eth::containers::{gloas, mainnet, minimal, operations};
-use eth::{Container, Fork, Preset, Proposal, Root};
+use eth::containers::{gloas, heze, mainnet, minimal, operations};
+use eth::{Container, Fork, PayloadEnvelope, Preset, Proposal, PublishedPayload, Root};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The forks for which vectors exist.
-pub(crate) const FORKS: &[Fork] = &[Fork::Electra, Fork::Fulu, Fork::Gloas];
+pub(crate) const FORKS: &[Fork] = &[Fork::Electra, Fork::Fulu, Fork::Gloas, Fork::Heze];
 /// The forks with the blocks of Electra.
 const BLOCKS: &[Fork] = &[Fork::Electra, Fork::Fulu];
-/// The fork with payloads separate from blocks.
+/// The forks with payloads separate from blocks.
+pub(crate) const SINCE_GLOAS: &[Fork] = &[Fork::Gloas, Fork::Heze];
+const BEFORE_HEZE: &[Fork] = &[Fork::Electra, Fork::Fulu, Fork::Gloas];
 const GLOAS: &[Fork] = &[Fork::Gloas];
+const HEZE: &[Fork] = &[Fork::Heze];
 
 /// A container's name in the specifications, the forks that have it, and what must hold of each value.
 type Kind = (&'static str, &'static [Fork], fn(&Case));
@@ -37,9 +40,9 @@ macro_rules! kinds {
             ("SignedValidatorRegistrationV1", FORKS, agrees::<eth::SignedValidatorRegistration>),
             ("SyncCommitteeMessage", FORKS, agrees::<eth::SyncCommitteeMessage>),
             ("SyncAggregatorSelectionData", FORKS, agrees::<eth::SyncAggregatorSelectionData>),
-            ("Eth1Data", FORKS, agrees::<operations::Eth1Data>),
+            ("Eth1Data", BEFORE_HEZE, agrees::<operations::Eth1Data>),
             ("ProposerSlashing", FORKS, agrees::<operations::ProposerSlashing>),
-            ("Deposit", FORKS, agrees::<operations::Deposit>),
+            ("Deposit", BEFORE_HEZE, agrees::<operations::Deposit>),
             ("BLSToExecutionChange", FORKS, agrees::<operations::BlsToExecutionChange>),
             ("SignedBLSToExecutionChange", FORKS, agrees::<operations::SignedBlsToExecutionChange>),
             ("Withdrawal", FORKS, agrees::<operations::Withdrawal>),
@@ -77,15 +80,22 @@ macro_rules! kinds {
                 Fork::Electra => agrees::<$preset::electra::SignedBlockContents>(case),
                 _ => agrees::<$preset::fulu::SignedBlockContents>(case),
             }),
-            ("Attestation", GLOAS, agrees::<$preset::gloas::Attestation>),
-            ("IndexedAttestation", GLOAS, agrees::<gloas::IndexedAttestation>),
-            ("AttesterSlashing", GLOAS, agrees::<gloas::AttesterSlashing>),
-            ("BuilderDepositRequest", GLOAS, agrees::<gloas::BuilderDepositRequest>),
-            ("BuilderExitRequest", GLOAS, agrees::<gloas::BuilderExitRequest>),
+            ("Attestation", SINCE_GLOAS, agrees::<$preset::gloas::Attestation>),
+            ("IndexedAttestation", SINCE_GLOAS, agrees::<gloas::IndexedAttestation>),
+            ("AttesterSlashing", SINCE_GLOAS, agrees::<gloas::AttesterSlashing>),
+            ("BuilderDepositRequest", SINCE_GLOAS, agrees::<gloas::BuilderDepositRequest>),
+            ("BuilderExitRequest", SINCE_GLOAS, agrees::<gloas::BuilderExitRequest>),
+            ("ExecutionPayloadBid", SINCE_GLOAS, agrees::<gloas::ExecutionPayloadBid>),
+            ("SignedExecutionPayloadBid", SINCE_GLOAS, agrees::<gloas::SignedExecutionPayloadBid>),
+            ("ExecutionPayload", SINCE_GLOAS, agrees::<gloas::ExecutionPayload>),
+            ("PayloadAttestationData", SINCE_GLOAS, agrees::<eth::PayloadAttestationData>),
+            ("PayloadAttestationMessage", SINCE_GLOAS, agrees::<eth::PayloadAttestationMessage>),
+            ("PayloadAttestation", SINCE_GLOAS, agrees::<$preset::gloas::PayloadAttestation>),
+            ("ProposerPreferences", SINCE_GLOAS, agrees::<eth::ProposerPreferences>),
+            ("SignedProposerPreferences", SINCE_GLOAS, agrees::<eth::SignedProposerPreferences>),
+            ("BuilderRequestAuth", SINCE_GLOAS, agrees::<eth::BuilderRequestAuth>),
+            ("SignedBuilderRequestAuth", SINCE_GLOAS, agrees::<eth::SignedBuilderRequestAuth>),
             ("ExecutionRequests", GLOAS, agrees::<gloas::ExecutionRequests>),
-            ("ExecutionPayloadBid", GLOAS, agrees::<gloas::ExecutionPayloadBid>),
-            ("SignedExecutionPayloadBid", GLOAS, agrees::<gloas::SignedExecutionPayloadBid>),
-            ("ExecutionPayload", GLOAS, agrees::<gloas::ExecutionPayload>),
             ("ExecutionPayloadEnvelope", GLOAS, agrees::<gloas::ExecutionPayloadEnvelope>),
             ("SignedExecutionPayloadEnvelope", GLOAS, agrees::<gloas::SignedExecutionPayloadEnvelope>),
             (
@@ -93,23 +103,33 @@ macro_rules! kinds {
                 GLOAS,
                 agrees::<gloas::SignedExecutionPayloadEnvelopeContents>,
             ),
-            ("PayloadAttestationData", GLOAS, agrees::<eth::PayloadAttestationData>),
-            ("PayloadAttestationMessage", GLOAS, agrees::<eth::PayloadAttestationMessage>),
-            ("PayloadAttestation", GLOAS, agrees::<$preset::gloas::PayloadAttestation>),
-            ("ProposerPreferences", GLOAS, agrees::<eth::ProposerPreferences>),
-            ("SignedProposerPreferences", GLOAS, agrees::<eth::SignedProposerPreferences>),
-            ("BuilderRequestAuth", GLOAS, agrees::<eth::BuilderRequestAuth>),
-            ("SignedBuilderRequestAuth", GLOAS, agrees::<eth::SignedBuilderRequestAuth>),
             ("BeaconBlockBody", GLOAS, agrees::<$preset::gloas::BeaconBlockBody>),
-            ("BeaconBlock", GLOAS, |case| {
-                agrees::<$preset::gloas::BeaconBlock>(case);
+            ("BeaconBlock", GLOAS, agrees::<$preset::gloas::BeaconBlock>),
+            ("SignedBeaconBlock", GLOAS, agrees::<$preset::gloas::SignedBeaconBlock>),
+            ("BlockContents", GLOAS, agrees::<$preset::gloas::BlockContents>),
+            ("ExecutionRequests", HEZE, agrees::<heze::ExecutionRequests>),
+            ("ExecutionPayloadEnvelope", HEZE, agrees::<heze::ExecutionPayloadEnvelope>),
+            ("SignedExecutionPayloadEnvelope", HEZE, agrees::<heze::SignedExecutionPayloadEnvelope>),
+            (
+                "SignedExecutionPayloadEnvelopeContents",
+                HEZE,
+                agrees::<heze::SignedExecutionPayloadEnvelopeContents>,
+            ),
+            ("BeaconBlockBody", HEZE, agrees::<$preset::heze::BeaconBlockBody>),
+            ("BeaconBlock", HEZE, agrees::<$preset::heze::BeaconBlock>),
+            ("SignedBeaconBlock", HEZE, agrees::<$preset::heze::SignedBeaconBlock>),
+            ("BlockContents", HEZE, agrees::<$preset::heze::BlockContents>),
+            ("ValidatorPQRegistrationRequest", HEZE, agrees::<heze::ValidatorPqRegistrationRequest>),
+            ("BuilderPQRegistrationRequest", HEZE, agrees::<heze::BuilderPqRegistrationRequest>),
+            ("BeaconBlock", SINCE_GLOAS, |case| {
                 assert_eq!(case.proposal(true).block_root(), case.root, "{case:?}");
             }),
-            ("SignedBeaconBlock", GLOAS, agrees::<$preset::gloas::SignedBeaconBlock>),
-            ("BlockContents", GLOAS, |case| {
-                agrees::<$preset::gloas::BlockContents>(case);
-                case.proposal(false);
+            ("BlockContents", SINCE_GLOAS, |case| _ = case.proposal(false)),
+            ("ExecutionPayloadEnvelope", SINCE_GLOAS, envelope_agrees),
+            ("SignedExecutionPayloadEnvelope", SINCE_GLOAS, |case| {
+                assert_eq!(case.published(false).signed().to_ssz(), case.ssz, "{case:?}");
             }),
+            ("SignedExecutionPayloadEnvelopeContents", SINCE_GLOAS, |case| _ = case.published(true)),
         ]
     };
 }
@@ -142,9 +162,9 @@ fn minimal_containers_agree_with_the_executable_specification() {
 
 #[test]
 #[ignore = "needs Lodestar's vectors"]
-fn gloas_containers_agree_with_lodestar() {
-    agree(&lodestar_directory(), GLOAS, Preset::Mainnet, &kinds!(mainnet));
-    agree(&lodestar_directory(), GLOAS, Preset::Minimal, &kinds!(minimal));
+fn containers_since_gloas_agree_with_lodestar() {
+    agree(&lodestar_directory(), SINCE_GLOAS, Preset::Mainnet, &kinds!(mainnet));
+    agree(&lodestar_directory(), SINCE_GLOAS, Preset::Minimal, &kinds!(minimal));
 }
 
 pub(crate) fn lodestar_directory() -> PathBuf {
@@ -183,6 +203,13 @@ fn agrees<T: Container + Serialize + DeserializeOwned + PartialEq + Debug>(case:
     assert_eq!(serde_json::from_slice::<T>(&written).expect("we write what we read"), value, "{case:?}");
 }
 
+fn envelope_agrees(case: &Case) {
+    let envelope = PayloadEnvelope::from_ssz(case.fork, &case.ssz).expect("the vector is sound");
+    assert_eq!((envelope.fork(), envelope.root()), (case.fork, case.root), "{case:?}");
+    assert_eq!(envelope.to_ssz(), case.ssz, "{case:?}");
+    assert_eq!(PayloadEnvelope::from_json(case.fork, &case.json), Ok(envelope), "{case:?}");
+}
+
 /// A value in the three forms that must agree.
 struct Case {
     directory: PathBuf,
@@ -210,6 +237,21 @@ impl Case {
         let root = roots.split('\'').find_map(|text| text.parse().ok()).expect("a root between quotes");
         let json = file("value.yaml");
         Case { ssz: ssz.expect("snappy"), root, json, directory, preset, fork }
+    }
+
+    /// Checks this value as the body of a request that publishes a payload.
+    fn published(&self, with_blobs: bool) -> PublishedPayload {
+        let published =
+            PublishedPayload::from_ssz(self.fork, with_blobs, &self.ssz).expect("the vector is sound");
+        let written = serde_json::to_vec(&published).expect("containers are writable");
+        for json in [&self.json, &written] {
+            assert_eq!(
+                PublishedPayload::from_json(self.fork, with_blobs, json).as_ref(),
+                Ok(&published),
+                "{self:?}"
+            );
+        }
+        published
     }
 
     /// Checks this value as a proposal, with all checks of [`agrees`].

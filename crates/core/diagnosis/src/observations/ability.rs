@@ -184,12 +184,10 @@ impl Observations {
             Readiness::ValidatorClientSilent
         } else if !self.unsigned_keys(epoch).is_empty() {
             Readiness::KeysMissing
+        } else if spec.newer_fork.is_some() {
+            Readiness::ForkAhead
         } else {
-            match spec.fork_without_blocks() {
-                Some(fork) if fork.epoch <= epoch => Readiness::ForkUnknown,
-                Some(_) => Readiness::ForkAhead,
-                None => Readiness::Ready,
-            }
+            Readiness::Ready
         }
     }
 }

@@ -99,7 +99,7 @@ fn a_node_whose_key_shares_have_expired_is_not_ready() {
 #[test]
 fn a_release_that_is_older_than_the_fork_is_not_ready() {
     let status = Observations::new(0, slots(16));
-    let newer = eth::NewerFork { epoch: Epoch(2), name: "heze".to_owned() };
+    let newer = eth::NewerFork { epoch: Epoch(2), name: "zeta".to_owned() };
     let spec = Spec { newer_fork: Some(newer), ..spec() };
     assert_eq!(status.readiness(slots(15), &spec), Readiness::ForkAhead);
     assert_eq!(status.readiness(slots(16), &spec), Readiness::ForkUnknown);
@@ -109,7 +109,7 @@ fn a_release_that_is_older_than_the_fork_is_not_ready() {
 fn a_node_stays_ready_until_a_scheduled_fork_begins() {
     let mut status = Observations::new(0, slots(0));
     let mut spec = spec();
-    spec.newer_fork = Some(eth::NewerFork { epoch: Epoch(1), name: "heze".to_owned() });
+    spec.newer_fork = Some(eth::NewerFork { epoch: Epoch(1), name: "zeta".to_owned() });
     let before = status.readiness(slots(7), &spec);
     assert_eq!((before, before.is_ready()), (Readiness::ForkAhead, true));
     let after = status.readiness(slots(8), &spec);

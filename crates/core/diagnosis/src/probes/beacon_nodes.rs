@@ -169,7 +169,7 @@ fn chain(name: &str, spec: &Spec) -> Finding {
 }
 
 fn forks(name: &str, spec: &Spec, now: u64) -> Finding {
-    let Some(fork) = spec.fork_without_blocks() else {
+    let Some(fork) = &spec.newer_fork else {
         return Finding::probed(
             "forks",
             Level::Good,

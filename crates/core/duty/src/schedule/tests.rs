@@ -376,7 +376,7 @@ fn a_chain_with_one_slot_in_an_epoch_is_no_problem() {
 #[test]
 fn nothing_begins_in_a_fork_that_is_not_known() {
     let mut spec = window().spec().clone();
-    spec.newer_fork = Some(NewerFork { epoch: Epoch(2), name: "heze".to_owned() });
+    spec.newer_fork = Some(NewerFork { epoch: Epoch(2), name: "zeta".to_owned() });
     let (window, mut schedule) = (Window::new(spec), Schedule::default());
     schedule.resolve(&window, at(15, 0), duties(1, 1, &[15]));
     schedule.resolve(&window, at(15, 0), duties(2, 1, &[16, 17]));

@@ -1,6 +1,8 @@
 //! Requests unsigned blocks. `publication.rs` submits the signed ones.
 
-use eth::{BUILDER_URL_MAX, BuilderConfig, Fork, Graffiti, Preset, Proposal, Root, SignatureBytes, Slot};
+use eth::{
+    BUILDER_URL_MAX, BuilderConfig, Fork, Graffiti, Preset, Proposal, Root, SignatureBytes, Slot, Spec,
+};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -96,7 +98,7 @@ impl Client {
     /// No endpoint produces a block for this slot.
     pub async fn produce_block_v4(
         &self,
-        preset: Preset,
+        spec: &Spec,
         slot: Slot,
         randao_reveal: SignatureBytes,
         graffiti: Option<Graffiti>,
@@ -106,11 +108,14 @@ impl Client {
         let path = format!("/eth/v4/validator/blocks/{slot}?{query}&include_payload=true");
         let post =
             Call::post_json(&self.inner.config, "proposal", path.clone(), json_body(builders), Limits::BLOCK);
-        match self.request_block(preset, slot, post.with_fork(Fork::Gloas), Route::V4).await {
+        match self.request_block(spec.preset, slot, post.with_fork(spec.fork_at_slot(slot)), Route::V4).await
+        {
             Err(error) if error.has_rejection() && builders.builders.is_empty() => {
                 let path = format!("{path}&builder_boost_factor={}", builders.builder_boost_factor);
                 let get = self.get("proposal", path, Limits::BLOCK);
-                self.request_block(preset, slot, get, Route::V4).await.map_err(|second| second.after(error))
+                self.request_block(spec.preset, slot, get, Route::V4)
+                    .await
+                    .map_err(|second| second.after(error))
             }
             produced => produced,
         }

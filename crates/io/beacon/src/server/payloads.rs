@@ -9,7 +9,7 @@ use axum::http::uri::Uri;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use eth::{
-    BuilderPreferencesEntry, Container, PayloadAttestationMessage, PayloadSignature,
+    BuilderPreferencesEntry, Container, PayloadAttestationMessage, PayloadEnvelope, PublishedPayload,
     SignedProposerPreferences, Slot,
 };
 
@@ -62,7 +62,7 @@ pub(crate) async fn envelope<B: Backend>(
 ) -> Result<Response, ApiError> {
     let encoding = accepted(&headers)?;
     let payload = app.backend.payload(parse(&slot, "slot")?, parse(&block, "beacon_block_root")?).await?;
-    Ok(encoding::versioned(encoding, payload.fork(), payload.envelope(), Container::to_ssz))
+    Ok(encoding::versioned(encoding, payload.fork(), payload.envelope(), PayloadEnvelope::to_ssz))
 }
 
 /// `POST /eth/v1/beacon/execution_payload_envelopes`: accepts the validator client's partial signature on an execution payload envelope.
@@ -75,7 +75,7 @@ pub(crate) async fn submit<B: Backend>(
     body: Body,
 ) -> Result<StatusCode, ApiError> {
     let encoding = media_type(&headers, &[MediaType::Json, MediaType::Ssz])?;
-    fork(&headers)?.supported().map_err(|error| unsupported_fork(&error))?;
+    let fork = fork(&headers)?.supported().map_err(|error| unsupported_fork(&error))?;
     let flag = |name| Some(headers.get(name)?.to_str().unwrap_or_default().eq_ignore_ascii_case("true"));
     // Older clients say instead whether the payload is blinded. If not, its blobs are there.
     let with_blobs = match (flag(BLOBS_INCLUDED), flag(PAYLOAD_BLINDED)) {
@@ -85,11 +85,11 @@ pub(crate) async fn submit<B: Backend>(
     };
     let body = whole(body, BLOCK_BODY_MAX, app.config.body_timeout).await?;
     let payload = match encoding {
-        MediaType::Ssz => PayloadSignature::from_ssz(with_blobs, &body),
-        MediaType::Json => PayloadSignature::from_json(with_blobs, &body),
+        MediaType::Ssz => PublishedPayload::from_ssz(fork, with_blobs, &body),
+        MediaType::Json => PublishedPayload::from_json(fork, with_blobs, &body),
     };
     let payload = payload.map_err(|error| ApiError::bad_request(format!("malformed payload: {error}")))?;
-    app.backend.submit_payload(payload).await?;
+    app.backend.submit_payload(payload.signed().into()).await?;
     Ok(StatusCode::OK)
 }
 

@@ -72,7 +72,7 @@ async fn another_aggregate_is_refused_and_the_next_node_is_tried() {
 
 #[tokio::test]
 async fn an_aggregate_of_an_unsupported_fork_is_refused() {
-    for (version, word) in [("heze", "unknown fork"), ("deneb", "deneb")] {
+    for (version, word) in [("zeta", "unknown fork"), ("deneb", "deneb")] {
         let node = node_responding(version, &aggregate(Slot(5), CommitteeIndex(3))).await;
         let text = send_request(&client([node.url()])).await.expect_err("not guessed").to_string();
         assert!(text.contains(word), "{text}");

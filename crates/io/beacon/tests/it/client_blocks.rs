@@ -170,7 +170,7 @@ async fn builders_are_boosted_and_graffiti_set_as_the_caller_says() {
 #[tokio::test]
 async fn a_block_of_an_unsupported_fork_is_refused() {
     for (fork, word) in
-        [("deneb", "fork deneb is not supported by this version"), ("heze", "unknown fork"), ("foo", "foo")]
+        [("deneb", "fork deneb is not supported by this version"), ("zeta", "unknown fork"), ("foo", "foo")]
     {
         let data: Value = serde_json::from_slice(&proposal(Slot(9)).to_json()).expect("JSON");
         let json = json!({ "version": fork, "execution_payload_blinded": false, "data": data });

@@ -9,12 +9,13 @@ use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use eth::{
     BuilderConfig, BuilderEntry, BuilderPreferencesEntry, Epoch, Fork, PayloadAttestationData,
-    PayloadAttestationMessage, Preset, Proposal, PublicKeyBytes, Root, SignatureBytes,
-    SignedProposerPreferences, Slot, ValidatorIndex,
+    PayloadAttestationMessage, Proposal, PublicKeyBytes, Root, SignatureBytes, SignedProposerPreferences,
+    Slot, Spec, ValidatorIndex,
 };
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::backend::spec;
 use crate::node::{Node, client};
 use crate::samples::{proposal_of_builder, proposal_with_payload};
 
@@ -24,6 +25,15 @@ const PAYLOADS: &str = "/eth/v1/beacon/execution_payload_envelopes";
 const DATA: &str = "/eth/v1/validator/payload_attestation_data";
 const REVEAL: SignatureBytes = SignatureBytes([1; 96]);
 const BUILDER: &str = "https://builder.example";
+
+fn chain_at(fork: Fork) -> Spec {
+    let Spec { preset, genesis, slot_duration_ms, .. } = spec();
+    Spec::local(preset, genesis, slot_duration_ms, fork)
+}
+
+fn gloas() -> Spec {
+    chain_at(Fork::Gloas)
+}
 
 fn soon() -> Instant {
     Instant::now() + Duration::from_secs(60)
@@ -63,7 +73,7 @@ async fn blocks_are_read_in_both_encodings_with_and_without_their_payload() {
             };
             let node = Node::start(Router::new().route(BLOCKS, post(once))).await;
             let client = client([node.url()]);
-            let produced = client.produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &wanting(0)).await;
+            let produced = client.produce_block_v4(&gloas(), Slot(9), REVEAL, None, &wanting(0)).await;
             assert_eq!(produced.expect("a block").proposal, proposal);
             let query = format!("randao_reveal={REVEAL}&include_payload=true");
             assert_eq!(node.request_lines(), [format!("POST {BLOCKS}?{query}")]);
@@ -73,6 +83,24 @@ async fn blocks_are_read_in_both_encodings_with_and_without_their_payload() {
             assert_eq!(request.headers["eth-consensus-version"], "gloas");
         }
     }
+}
+
+#[tokio::test]
+async fn a_block_request_names_the_fork_of_its_slot() {
+    let block = eth::containers::minimal::heze::BeaconBlock { slot: Slot(9), ..Default::default() };
+    let proposal = Proposal::new(Fork::Heze, &block).expect("Heze has such blocks");
+    let ssz = proposal.to_ssz().to_vec();
+    let headers = [
+        ("content-type", "application/octet-stream"),
+        ("eth-consensus-version", "heze"),
+        ("eth-execution-payload-included", "false"),
+    ];
+    let node = Node::start(Router::new().route(BLOCKS, post(move || async move { (headers, ssz) }))).await;
+
+    let (spec, client) = (chain_at(Fork::Heze), client([node.url()]));
+    let produced = client.produce_block_v4(&spec, Slot(9), REVEAL, None, &wanting(0)).await;
+    assert_eq!(produced.expect("a block").proposal, proposal);
+    assert_eq!(node.requests()[0].headers["eth-consensus-version"], "heze");
 }
 
 #[tokio::test]
@@ -86,7 +114,7 @@ async fn an_older_beacon_node_is_queried_with_get() {
     ];
     let node = Node::start(Router::new().route(BLOCKS, get(move || async move { (headers, ssz) }))).await;
     let client = client([node.url()]);
-    let produced = client.produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &wanting(100)).await;
+    let produced = client.produce_block_v4(&gloas(), Slot(9), REVEAL, None, &wanting(100)).await;
     assert_eq!(produced.expect("a block").proposal, proposal);
     let requests = node.request_lines();
     assert!(requests[0].starts_with("POST ") && requests[1].starts_with("GET "), "{requests:?}");
@@ -103,8 +131,7 @@ async fn the_rejection_of_a_builders_entry_reaches_the_caller() {
     let node = Node::start(Router::new().route(BLOCKS, post(choosy))).await;
     let builders = vec![BuilderEntry::default()].try_into().expect("one");
     let config = BuilderConfig { min_bid: 3, builder_boost_factor: 90, builders };
-    let produced =
-        client([node.url()]).produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &config).await;
+    let produced = client([node.url()]).produce_block_v4(&gloas(), Slot(9), REVEAL, None, &config).await;
     assert!(produced.expect_err("it is refused").is_rejection());
     assert_eq!(node.requests().len(), 1);
 }
@@ -121,7 +148,7 @@ async fn a_signed_block_is_published_without_its_payload_and_names_its_builder()
     let routes = Router::new().route(BLOCKS, post(once)).route(PUBLISHED, post(|| async {}));
     let node = Node::start(routes).await;
     let client = client([node.url()]);
-    let produced = client.produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &wanting(100)).await;
+    let produced = client.produce_block_v4(&gloas(), Slot(9), REVEAL, None, &wanting(100)).await;
     let signed = produced.expect("a block").proposal.sign(SignatureBytes([3; 96]));
     client.submit_block(&signed, soon()).await.expect("it is taken");
     let other = proposal_with_payload(Slot(9)).sign(SignatureBytes([3; 96]));
@@ -149,7 +176,7 @@ async fn a_blocks_builder_is_remembered_although_another_endpoint_has_built_sinc
     for position in [0, 1] {
         client
             .at(position)
-            .produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &wanting(100))
+            .produce_block_v4(&gloas(), Slot(9), REVEAL, None, &wanting(100))
             .await
             .expect("a block");
     }
@@ -309,10 +336,7 @@ async fn a_second_form_that_the_beacon_node_lacks_does_not_hide_why_it_rejected_
     let errors = [
         client.payload_attestation_data(Slot(9)).await.expect_err("rejected"),
         client.proposer_duties(eth::Epoch(1)).await.expect_err("rejected"),
-        client
-            .produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &wanting(0))
-            .await
-            .expect_err("rejected"),
+        client.produce_block_v4(&gloas(), Slot(9), REVEAL, None, &wanting(0)).await.expect_err("rejected"),
     ];
     for text in errors.map(|error| error.to_string()) {
         assert!(text.contains("the real reason") && text.contains("no such route"), "{text}");

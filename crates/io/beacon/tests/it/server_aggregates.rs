@@ -110,13 +110,13 @@ async fn an_invalid_aggregate_does_not_affect_the_others_in_either_encoding() {
 #[tokio::test]
 async fn an_aggregate_of_an_unknown_fork_is_refused_at_once() {
     let node = Node::start(Router::new()).await;
-    let newer = NewerFork { epoch: Epoch(7), name: "heze".to_owned() };
+    let newer = NewerFork { epoch: Epoch(7), name: "zeta".to_owned() };
     let spec = Spec { newer_fork: Some(newer), ..spec() };
     let api = Api::start_for(client([node.url()]), ServerConfig::default(), Shares::default(), spec).await;
     assert_eq!(requested(&api, 55, "*/*").await.status(), 200, "the last slot before");
     let (status, body) = rejection(requested(&api, 56, "*/*").await).await;
     assert_eq!(status, 400);
-    assert!(body.message.contains("heze") && body.message.contains("upgrade"), "{}", body.message);
+    assert!(body.message.contains("zeta") && body.message.contains("upgrade"), "{}", body.message);
     assert_eq!(api.backend.given.lock().expect("no panic").votes, [VOTE]);
 }
 
@@ -138,7 +138,7 @@ async fn ssz_that_is_not_a_list_is_refused() {
 #[tokio::test]
 async fn aggregates_of_unsupported_forks_are_refused() {
     let (_node, api) = api().await;
-    for fork in ["deneb", "heze", "foo"] {
+    for fork in ["deneb", "zeta", "foo"] {
         let request = api.http.post(api.url(SUBMIT)).header("content-type", "application/json").body("[]");
         let response = request.header("eth-consensus-version", fork).send().await.expect("an answer");
         let (status, body) = rejection(response).await;

@@ -172,7 +172,7 @@ async fn the_fork_must_be_named_and_be_one_with_single_attestations() {
     for (version, word) in [
         (None, "Eth-Consensus-Version"),
         (Some("deneb"), "deneb"),
-        (Some("heze"), "unknown fork"),
+        (Some("zeta"), "unknown fork"),
         (Some("moon"), "moon"),
     ] {
         let (status, body) = rejection(send(version).await.expect("an answer")).await;

@@ -167,7 +167,7 @@ async fn a_block_needs_its_fork_and_a_supported_encoding() {
     let (status, body) = rejection(request.send().await.expect("an answer")).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("Eth-Consensus-Version"), "{}", body.message);
-    for fork in ["heze", "foo", "deneb"] {
+    for fork in ["zeta", "foo", "deneb"] {
         let request = api.http.post(&url).header("eth-consensus-version", fork).body("x");
         let (status, body) = rejection(request.send().await.expect("an answer")).await;
         assert_eq!(status, 400);

@@ -104,10 +104,7 @@ async fn a_payload_is_fetched_and_handed_in_with_and_without_its_blobs() {
     let path = format!("/eth/v1/validator/execution_payload_envelopes/1003/{}", payload.block_root());
     assert_eq!(rejection(api.get(&path).await).await.0, 404, "of another slot");
 
-    let alone = eth::containers::gloas::SignedExecutionPayloadEnvelope {
-        message: payload.envelope(),
-        signature: SIGNATURE,
-    };
+    let alone = payload.envelope().sign(SIGNATURE);
     let expected = PayloadSignature { slot: Slot(1001), root: payload.root(), signature: SIGNATURE };
     let signed = payload.sign(SIGNATURE);
     let (included, blinded) = ("eth-blob-data-included", "eth-execution-payload-blinded");

@@ -137,7 +137,7 @@ async fn unsupported_encodings_and_forks_are_refused() {
         let (status, body) = rejection(submitted(&api, path, "text/plain", b"[]".to_vec()).await).await;
         assert_eq!(status, 415);
         assert!(body.message.contains("application/json or application/octet-stream"), "{}", body.message);
-        for fork in ["deneb", "heze"] {
+        for fork in ["deneb", "zeta"] {
             let request = api.http.post(api.url(path)).header("eth-consensus-version", fork).body("[]");
             let (status, body) = rejection(request.send().await.expect("an answer")).await;
             assert_eq!(status, 400);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{GroupKey, Signed};
 use custody::{Message, OrderedMessage};
-use eth::containers::mainnet::gloas::BlockContents;
+use eth::containers::mainnet::{gloas, heze};
 use eth::{
     AggregateAndProof, Attestation, AttestationData, BuilderRequestAuth, CommitteeIndex, Epoch, Fork,
     PayloadAttestationData, Proposal, ProposerPreferences, PublicKeyBytes, SignatureBytes, Spec,
@@ -202,10 +202,14 @@ fn samples(spec: &Spec, epoch: Epoch) -> [Message; 7] {
     let slot = spec.first_slot(epoch);
     let validator = ValidatorIndex(0);
     // A signer gets only a block's header and its payload, which are alike in all presets.
-    let mut contents = BlockContents::default();
+    let mut contents = gloas::BlockContents::default();
     contents.block.slot = slot;
     contents.execution_payload_envelope.payload.slot_number = slot.0;
-    let block = Proposal::new(Fork::Gloas, &contents).expect("Gloas is built in");
+    let block = match spec.fork_at(epoch) {
+        Fork::Heze => Proposal::new::<heze::BlockContents>(Fork::Heze, &contents.upgrade()),
+        _ => Proposal::new(Fork::Gloas, &contents),
+    };
+    let block = block.expect("these are the fork's containers");
     let payload = block.own_payload().expect("the block has its payload");
 
     let mut infinity = SignatureBytes::ZERO;

@@ -2,11 +2,11 @@
 
 use cluster::Signed;
 use custody::{Message, OrderedMessage};
-use eth::containers::gloas::ExecutionPayloadEnvelope;
 use eth::{
     AggregateAndProof, AttestationData, BeaconBlockHeader, BuilderRequestAuth, ContributionAndProof,
-    DepositMessage, DomainType, Epoch, Fork, ForkVersions, PayloadAttestationData, ProposerPreferences, Root,
-    Slot, Spec, SyncAggregatorSelectionData, ValidatorRegistration, Version, VoluntaryExit,
+    DepositMessage, DomainType, Epoch, Fork, ForkVersions, PayloadAttestationData, PayloadEnvelope,
+    ProposerPreferences, Root, Slot, Spec, SyncAggregatorSelectionData, ValidatorRegistration, Version,
+    VoluntaryExit,
 };
 use serde::{Serialize, Serializer};
 
@@ -69,7 +69,7 @@ enum Content<'a> {
         deposit: Deposit<'a>,
     },
     ExecutionPayloadEnvelope {
-        execution_payload_envelope: Versioned<Box<ExecutionPayloadEnvelope>>,
+        execution_payload_envelope: Versioned<Box<PayloadEnvelope>>,
     },
     PayloadAttestationMessage {
         payload_attestation_message: Versioned<&'a PayloadAttestationData>,

@@ -137,6 +137,14 @@ async fn messages_of_gloas_are_sent_whole() {
     let payload = proposal.own_payload().expect("a full block");
     expect(payload, "EXECUTION_PAYLOAD_ENVELOPE", "execution_payload_envelope", value).await;
 
+    let mut contents: eth::containers::minimal::heze::BlockContents = contents.upgrade();
+    contents.execution_payload_envelope.execution_requests.validator_pq_registrations =
+        vec![Default::default()].into();
+    let proposal = Proposal::new(Fork::Heze, &contents).expect("Heze is built in");
+    let value = json!({ "version": "HEZE", "data": contents.execution_payload_envelope });
+    let payload = proposal.own_payload().expect("a full block");
+    expect(payload, "EXECUTION_PAYLOAD_ENVELOPE", "execution_payload_envelope", value).await;
+
     let data = PayloadAttestationData { slot: Slot(17), payload_present: true, ..Default::default() };
     let value = json!({ "version": "FULU", "data": data });
     let signed = Signed::PayloadAttestation { data, validator: ValidatorIndex(7) };

@@ -1,11 +1,10 @@
 //! Parses signing requests and computes their signing roots, following the remote signing API specification.
 
-use eth::containers::gloas::ExecutionPayloadEnvelope;
 use eth::{
     AggregateAndProof, AttestationData, BeaconBlockHeader, BuilderRequestAuth, Container,
-    ContributionAndProof, DomainType, Epoch, Fork, ForkVersions, PayloadAttestationData, ProposerPreferences,
-    Root, Slot, Spec, SyncAggregatorSelectionData, ValidatorRegistration, VoluntaryExit, compute_domain,
-    epoch_root, signing_root, slot_root,
+    ContributionAndProof, DomainType, Epoch, Fork, ForkVersions, PayloadAttestationData, PayloadEnvelope,
+    ProposerPreferences, Root, Slot, Spec, SyncAggregatorSelectionData, ValidatorRegistration, VoluntaryExit,
+    compute_domain, epoch_root, signing_root, slot_root,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -269,10 +268,12 @@ struct OfFork<T> {
 fn payload(body: &[u8], spec: &Spec) -> Result<Content, String> {
     #[derive(Deserialize)]
     struct Body {
-        execution_payload_envelope: OfFork<ExecutionPayloadEnvelope>,
+        execution_payload_envelope: OfFork<Box<RawValue>>,
     }
     let OfFork { version, data } = read::<Body>(body)?.execution_payload_envelope;
-    let epoch = spec.epoch_of(Slot(data.payload.slot_number));
+    let fork = version.parse().map_err(|why: eth::UnknownFork| why.to_string())?;
+    let data = PayloadEnvelope::from_json(fork, data.get().as_bytes()).map_err(|why| why.to_string())?;
+    let epoch = spec.epoch_of(data.slot());
     check_version(&version, epoch, spec)?;
     harmless(DomainType::BeaconBuilder, epoch, data.root())
 }

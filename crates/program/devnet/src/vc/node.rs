@@ -4,14 +4,13 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use beacon::server::{ApiError, Backend, ProposalRequest};
-use eth::containers::gloas::{ExecutionPayloadEnvelope, SignedExecutionPayloadEnvelope};
 use eth::{
     Address, AggregatorQuery, Attestation, AttestationData, BeaconCommitteeSelection,
     BuilderPreferencesEntry, CommitteeIndex, Container as _, Fork, OwnPayload, PayloadAttestationData,
-    PayloadAttestationMessage, PayloadSignature, Proposal, PublicKeyBytes, Root, SignedAggregateAndProof,
-    SignedBuilderRequestAuth, SignedContributionAndProof, SignedProposal, SignedProposerPreferences,
-    SignedVoluntaryExit, SingleAttestation, Slot, Spec, SubcommitteeIndex, SyncCommitteeContribution,
-    SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex,
+    PayloadAttestationMessage, PayloadEnvelope, PayloadSignature, Proposal, PublicKeyBytes, Root,
+    SignedAggregateAndProof, SignedBuilderRequestAuth, SignedContributionAndProof, SignedProposal,
+    SignedProposerPreferences, SignedVoluntaryExit, SingleAttestation, Slot, Spec, SubcommitteeIndex,
+    SyncCommitteeContribution, SyncCommitteeMessage, SyncCommitteeSelection, ValidatorIndex,
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -31,7 +30,7 @@ pub(super) struct HttpNode {
     pub(super) fee_recipient: Address,
     pub(super) unsigned_data: Arc<UnsignedDataLog>,
     /// The payload envelope that is currently being signed, kept so that it can be submitted with its signature.
-    pub(super) payload: Arc<Mutex<Option<ExecutionPayloadEnvelope>>>,
+    pub(super) payload: Arc<Mutex<Option<PayloadEnvelope>>>,
 }
 
 impl HttpNode {
@@ -261,15 +260,13 @@ impl Backend for HttpNode {
 
     async fn payload(&self, slot: Slot, block: Root) -> Result<OwnPayload, ApiError> {
         let path = format!("eth/v1/validator/execution_payload_envelopes/{slot}/{block}");
-        let from_json = |json: &[u8]| Ok(serde_json::from_slice(json)?);
-        let envelope = self
-            .api
-            .get_container(&path, ExecutionPayloadEnvelope::from_ssz, from_json)
-            .await
-            .map_err(refused)?;
+        let fork = self.spec.fork_at_slot(slot);
+        let from_ssz = |ssz: &[u8]| PayloadEnvelope::from_ssz(fork, ssz);
+        let from_json = |json: &[u8]| PayloadEnvelope::from_json(fork, json);
+        let envelope = self.api.get_container(&path, from_ssz, from_json).await.map_err(refused)?;
         self.unsigned_data.note(slot, Kind::Payload, envelope.root());
         // The client knows its proposer from the duty.
-        let payload = OwnPayload::of_envelope(Fork::Gloas, ValidatorIndex(0), &envelope);
+        let payload = OwnPayload::of_envelope(ValidatorIndex(0), &envelope);
         *self.payload.lock() = Some(envelope);
         Ok(payload)
     }
@@ -277,7 +274,7 @@ impl Backend for HttpNode {
     async fn submit_payload(&self, payload: PayloadSignature) -> Result<(), ApiError> {
         let message = self.payload.lock().take();
         let message = message.ok_or_else(|| ApiError::not_found("the client has no payload"))?;
-        let signed = SignedExecutionPayloadEnvelope { message, signature: payload.signature };
+        let signed = message.sign(payload.signature);
         self.api.submit_payload(self.fork_of(payload.slot), signed.to_ssz()).await.map_err(refused)
     }
 

@@ -1,14 +1,16 @@
-//! Builds execution payloads for Gloas, where they are published separately from their blocks.
+//! Builds execution payloads from Gloas on, when they are published separately from their blocks.
 //!
 //! Mock payloads are deterministic: the parent, the fee recipient and the builder determine everything else. So the mock chain validates a
 //! submitted payload by rebuilding it and comparing the two.
 
 use eth::collection::{ProgressiveBytes, ProgressiveList};
 use eth::containers::gloas::{
-    ExecutionPayload, ExecutionPayloadBid, ExecutionPayloadEnvelope, ExecutionRequests, SELF_BUILD,
-    SignedExecutionPayloadBid,
+    self, ExecutionPayload, ExecutionPayloadBid, SELF_BUILD, SignedExecutionPayloadBid,
 };
-use eth::{Container, Domain, Hash32, KzgCommitment, Root, SignatureBytes, Slot, signing_root};
+use eth::containers::heze;
+use eth::{
+    Container, Domain, Fork, Hash32, KzgCommitment, PayloadEnvelope, Root, SignatureBytes, Slot, signing_root,
+};
 
 use super::Payload;
 use super::blobs::noise;
@@ -48,6 +50,7 @@ impl Filling {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadPlan {
+    pub(crate) fork: Fork,
     pub(crate) slot: Slot,
     pub(crate) parent_root: Root,
     pub(crate) payload: Payload,
@@ -73,7 +76,10 @@ impl PayloadPlan {
             value: self.builder.map_or(0, |builder| builder.value_gwei(self.slot)),
             execution_payment: self.builder.map_or(0, |builder| builder.promised_gwei(self.slot)),
             blob_kzg_commitments: commitments.into(),
-            execution_requests_root: ExecutionRequests::default().root(),
+            execution_requests_root: match self.fork {
+                Fork::Gloas => gloas::ExecutionRequests::default().root(),
+                _ => heze::ExecutionRequests::default().root(),
+            },
         };
         let signature = if let Some(builder) = self.builder {
             let root = signing_root(message.root(), domain);
@@ -84,10 +90,18 @@ impl PayloadPlan {
         SignedExecutionPayloadBid { message, signature }
     }
 
-    pub(crate) fn envelope(&self, block_root: Root) -> ExecutionPayloadEnvelope {
-        ExecutionPayloadEnvelope {
+    pub(crate) fn envelope(&self, block_root: Root) -> PayloadEnvelope {
+        let envelope = self.gloas_envelope(block_root);
+        match self.fork {
+            Fork::Gloas => PayloadEnvelope::Gloas(envelope),
+            _ => PayloadEnvelope::Heze(envelope.upgrade()),
+        }
+    }
+
+    pub(super) fn gloas_envelope(&self, block_root: Root) -> gloas::ExecutionPayloadEnvelope {
+        gloas::ExecutionPayloadEnvelope {
             payload: self.payload(),
-            execution_requests: ExecutionRequests::default(),
+            execution_requests: Default::default(),
             builder_index: self.builder_index(),
             beacon_block_root: block_root,
             parent_beacon_block_root: self.parent_root,

@@ -4,16 +4,14 @@ use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use eth::containers::gloas::{SignedExecutionPayloadEnvelope, SignedExecutionPayloadEnvelopeContents};
-use eth::{Container, Fork, PayloadAttestationMessage, Root, Slot};
-use serde::de::DeserializeOwned;
+use eth::{Container, Fork, PayloadAttestationMessage, PublishedPayload, Root, Slot};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Api;
 use super::blocks::find;
-use super::body::{check_version, read_list, validate_each};
-use super::reply::{ErrorReply, consensus_version, is_ssz, json_body, read_json, ssz, text, wants_ssz};
+use super::body::{check_version, read_list, validate_each, version};
+use super::reply::{ErrorReply, consensus_version, is_ssz, json_body, ssz, text, wants_ssz};
 use crate::state::{BlobSource, ReceivedPayload};
 use crate::validation;
 
@@ -63,17 +61,19 @@ pub(super) async fn publish(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<StatusCode, ErrorReply> {
-    let payload = match text(&headers, BLOBS_INCLUDED) {
-        Some("true") => {
-            let contents: SignedExecutionPayloadEnvelopeContents = read(&headers, &body)?;
-            let blobs = (contents.kzg_proofs, contents.blobs);
-            ReceivedPayload::new(contents.signed_execution_payload_envelope, BlobSource::Included(blobs))
+    let with_blobs = text(&headers, BLOBS_INCLUDED).and_then(|flag| flag.parse().ok());
+    let with_blobs =
+        with_blobs.ok_or_else(|| ErrorReply::bad_request("Eth-Blob-Data-Included is missing"))?;
+    let decode = if is_ssz(&headers) { PublishedPayload::from_ssz } else { PublishedPayload::from_json };
+    let published = decode(version(&headers)?, with_blobs, &body);
+
+    let payload = match published.map_err(|why| ErrorReply::bad_request(format!("invalid payload: {why}")))? {
+        PublishedPayload::WithBlobs { signed_execution_payload_envelope: signed, kzg_proofs, blobs } => {
+            ReceivedPayload::new(signed, BlobSource::Included((kzg_proofs, blobs)))
         }
-        Some("false") => ReceivedPayload::new(
-            read::<SignedExecutionPayloadEnvelope>(&headers, &body)?,
-            BlobSource::BeaconNode(chain.node().number),
-        ),
-        _ => return Err(ErrorReply::bad_request("Eth-Blob-Data-Included is missing")),
+        PublishedPayload::Alone(signed) => {
+            ReceivedPayload::new(signed, BlobSource::BeaconNode(chain.node().number))
+        }
     };
     check_version(&chain, &headers, [payload.slot()])?;
     payload.check_copy(&chain.state())?;
@@ -116,11 +116,4 @@ pub(super) async fn vote(
 
 fn versioned(fork: Fork, data: impl Serialize) -> Response {
     json_body(json!({ "version": fork, "data": data }))
-}
-
-fn read<T: Container + DeserializeOwned>(headers: &HeaderMap, body: &Bytes) -> Result<T, ErrorReply> {
-    if !is_ssz(headers) {
-        return read_json(body);
-    }
-    T::from_ssz(body).map_err(|why| ErrorReply::bad_request(format!("invalid payload: {why}")))
 }

@@ -51,7 +51,7 @@ impl ValidatorMessage for PayloadAttestationMessage {
         state.messages.payload_votes.insert((slot, validator), voted);
         state.payload_pool.add(validator, data, signature);
         state.known.insert(slot, fingerprint);
-        Ok((Seen::New, Some(Event::PayloadVote(*self))))
+        Ok((Seen::New, Some(Event::PayloadVote(state.fork_of(self.data.slot), *self))))
     }
 }
 

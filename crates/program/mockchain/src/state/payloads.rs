@@ -1,11 +1,11 @@
 //! Validates payloads that are published separately from their blocks, by the rules of the `execution_payload` topic (Gloas).
 
 use bls::Signature;
-use eth::containers::gloas::{
-    Blobs, CellProofs, ExecutionPayloadEnvelope, SignedExecutionPayloadEnvelope,
-    SignedExecutionPayloadEnvelopeContents,
+use eth::containers::envelope::{Blobs, CellProofs};
+use eth::{
+    AttestationData, CommitteeIndex, Fork, PayloadEnvelope, Root, SignatureBytes, SignedPayloadEnvelope,
+    Slot, signing_root,
 };
-use eth::{AttestationData, CommitteeIndex, Container, Fork, Root, SignatureBytes, Slot, signing_root};
 
 use super::super::constants::BODIES_KEPT;
 use super::super::contents::belong_together;
@@ -20,7 +20,7 @@ use super::message::{Claim, Taken, ValidatorMessage, holding};
 
 /// A signed execution payload envelope that was submitted to the chain and is waiting to be validated.
 pub(crate) struct ReceivedPayload {
-    signed: SignedExecutionPayloadEnvelope,
+    signed: SignedPayloadEnvelope,
     blobs: BlobSource,
     fingerprint: Root,
 }
@@ -34,13 +34,13 @@ pub(crate) enum BlobSource {
 }
 
 impl ReceivedPayload {
-    pub(crate) fn new(signed: SignedExecutionPayloadEnvelope, blobs: BlobSource) -> ReceivedPayload {
+    pub(crate) fn new(signed: SignedPayloadEnvelope, blobs: BlobSource) -> ReceivedPayload {
         let fingerprint = fingerprint(&signed.to_ssz());
         ReceivedPayload { signed, blobs, fingerprint }
     }
 
     pub(crate) fn slot(&self) -> Slot {
-        Slot(self.signed.message.payload.slot_number)
+        self.signed.message.slot()
     }
 
     /// Rejects a resubmitted payload if the request has no blobs and the receiving beacon node did not build the payload. Such a beacon
@@ -66,7 +66,7 @@ impl ReceivedPayload {
     }
 
     fn block(&self) -> Root {
-        self.signed.message.beacon_block_root
+        self.signed.message.block_root()
     }
 }
 
@@ -120,8 +120,8 @@ impl ChainState {
     ///
     /// If the payload arrived before its deadline, logs as rejected any payload attestation that has already reported it as absent. That
     /// validator should have waited for the deadline.
-    fn reveal(&mut self, signed: SignedExecutionPayloadEnvelope, arrived_ns: i64) -> Option<Event> {
-        let root = signed.message.beacon_block_root;
+    fn reveal(&mut self, signed: SignedPayloadEnvelope, arrived_ns: i64) -> Option<Event> {
+        let root = signed.message.block_root();
         let event = {
             self.tree.reveal(&root, arrived_ns);
             let block = self.tree.block(&root)?;
@@ -129,16 +129,16 @@ impl ChainState {
             Event::Payload {
                 slot: block.header.slot,
                 block: root,
-                builder_index: signed.message.builder_index,
+                builder_index: signed.message.builder_index(),
                 block_hash: block.execution.hash,
                 head: is_head.then(|| Box::new(self.head_event(block))),
             }
         };
-        let slot = Slot(signed.message.payload.slot_number);
+        let slot = signed.message.slot();
         let revealed = Revealed {
             arrived_ns: arrived_ns - self.spec.slot_start_ns(slot),
             block: root,
-            by_builder: signed.message.builder_index != eth::containers::gloas::SELF_BUILD,
+            by_builder: signed.message.builder_index() != eth::containers::gloas::SELF_BUILD,
         };
         self.messages.payloads.entry(slot).or_insert(revealed);
         self.payloads.push_back(signed);
@@ -156,26 +156,19 @@ impl ChainState {
         let promised = self.tree.block(&root)?.promised.as_ref()?;
         promised.payload.builder?;
         // Nobody checks its signature here.
-        let message = promised.payload.envelope(root);
-        self.reveal(SignedExecutionPayloadEnvelope { message, ..Default::default() }, arrived_ns)
+        let signed = promised.payload.envelope(root).sign(SignatureBytes::ZERO);
+        self.reveal(signed, arrived_ns)
     }
 
     /// Returns a block's separately published payload, if it is recent enough to be kept.
-    pub(crate) fn payload(&self, block: &Root) -> Option<&SignedExecutionPayloadEnvelope> {
-        self.payloads.iter().find(|signed| signed.message.beacon_block_root == *block)
+    pub(crate) fn payload(&self, block: &Root) -> Option<&SignedPayloadEnvelope> {
+        self.payloads.iter().find(|signed| signed.message.block_root() == *block)
     }
 
     /// Returns the payload that a beacon node built for `block`. It is kept only until a block is built for a later slot.
-    pub(crate) fn produced_payload(
-        &self,
-        node: u8,
-        slot: Slot,
-        block: &Root,
-    ) -> Option<ExecutionPayloadEnvelope> {
+    pub(crate) fn produced_payload(&self, node: u8, slot: Slot, block: &Root) -> Option<PayloadEnvelope> {
         let proposal = self.built.get(block).filter(|_| self.messages.has_built(node, slot, *block))?;
-        let contents = proposal.own_payload()?.sign(SignatureBytes::ZERO).to_ssz();
-        let contents = SignedExecutionPayloadEnvelopeContents::from_ssz(&contents).ok()?;
-        Some(contents.signed_execution_payload_envelope.message)
+        Some(proposal.own_payload()?.envelope())
     }
 
     /// Returns the execution block that a payload in `slot` builds on: the parent's payload if that arrived in time, or else the preceding
@@ -214,12 +207,12 @@ impl ChainState {
 }
 
 /// Returns the name of the part in which two payload envelopes differ, or `None` if they are equal.
-fn difference(found: &ExecutionPayloadEnvelope, expected: &ExecutionPayloadEnvelope) -> Option<&'static str> {
+fn difference(found: &PayloadEnvelope, expected: &PayloadEnvelope) -> Option<&'static str> {
     match () {
         () if found == expected => None,
-        () if found.builder_index != expected.builder_index => Some("builder"),
-        () if found.execution_requests != expected.execution_requests => Some("requests"),
-        () if found.payload.block_hash != expected.payload.block_hash => Some("block hash"),
+        () if found.builder_index() != expected.builder_index() => Some("builder"),
+        () if found.payload().block_hash != expected.payload().block_hash => Some("block hash"),
+        () if found.payload() == expected.payload() => Some("requests or roots"),
         () => Some("content"),
     }
 }

@@ -45,7 +45,7 @@ impl ValidatorMessage for SignedProposerPreferences {
         let preferred = Preferred { arrived_ns, validator, fee_recipient: message.fee_recipient };
         // After a reorg, the later ones count.
         state.messages.preferences.insert(slot, preferred);
-        Ok((Seen::New, Some(Event::Preferences(*self))))
+        Ok((Seen::New, Some(Event::Preferences(state.fork_of(slot), *self))))
     }
 }
 

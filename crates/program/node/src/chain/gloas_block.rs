@@ -6,6 +6,7 @@
 //! Also looks up the parent block's payload hash, which shows whether a new block builds on its parent's payload.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use beacon::api::payment::PaymentKind;
@@ -119,8 +120,8 @@ impl ChainClient {
         let unsigned = self.unsigned_builders(slot);
         let request = |config: BuilderConfig| {
             let client = client.clone();
-            let preset = self.config.spec.preset;
-            async move { client.produce_block_v4(preset, slot, randao_reveal, graffiti, &config).await }
+            let spec = Arc::clone(&self.config.spec);
+            async move { client.produce_block_v4(&spec, slot, randao_reveal, graffiti, &config).await }
         };
 
         let mut with_builders = Box::pin(request(config.clone()));

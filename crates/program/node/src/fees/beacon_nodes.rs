@@ -56,10 +56,15 @@ impl EndpointClaim {
                 responses = client.prepare_beacon_proposer(&preparations).await;
             }
         }
-        let preferences = chain.preferences_of_next_slots();
-        if !preferences.is_empty() {
-            responses.extend(client.submit_proposer_preferences(Fork::Gloas, &preferences).await);
+
+        let fork_of =
+            |signed: &SignedProposerPreferences| chain.config.spec.fork_at_slot(signed.message.proposal_slot);
+        for of_one_fork in
+            chain.preferences_of_next_slots().chunk_by(|one, next| fork_of(one) == fork_of(next))
+        {
+            responses.extend(client.submit_proposer_preferences(fork_of(&of_one_fork[0]), of_one_fork).await);
         }
+
         let failure =
             responses.into_iter().find_map(|(endpoint, response)| Some((endpoint, response.err()?)));
         chain.note_fees_acknowledged(position, failure.is_none());

@@ -113,8 +113,7 @@ async fn a_route_that_a_duty_has_missed_is_tested_until_it_is_there() {
     let config = &scene.chain.config;
     scene.respond(405, "");
     let builders = BuilderConfig::default();
-    let block =
-        config.client.produce_block_v4(config.spec.preset, Slot(1), SignatureBytes::ZERO, None, &builders);
+    let block = config.client.produce_block_v4(&config.spec, Slot(1), SignatureBytes::ZERO, None, &builders);
     block.await.expect_err("the route is missing");
     assert!(scene.beacon_node().await.expect("a gap").text().contains("/eth/v4/validator/blocks"));
     scene.respond(400, "");

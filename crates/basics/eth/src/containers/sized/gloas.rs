@@ -9,15 +9,12 @@ use serde::{Deserialize, Serialize};
 use super::preset::{COMMITTEES_PER_SLOT, PRESET, PTC_SIZE};
 use super::sync::SyncAggregate;
 use crate::collection::{Bitvector, ProgressiveBits, ProgressiveList};
-use crate::containers::gloas::{
-    AttesterSlashing, Blobs, CellProofs, ExecutionPayloadEnvelope, ExecutionRequests, SELF_BUILD,
-    SignedExecutionPayloadBid,
-};
+use crate::containers::block::{Block, Body, Contents, SignedBlock};
+use crate::containers::gloas::{AttesterSlashing, ExecutionRequests, SignedExecutionPayloadBid};
 use crate::containers::operations::{Deposit, Eth1Data, ProposerSlashing, SignedBlsToExecutionChange};
-use crate::proposal::{CELLS_PER_BLOB, ProposalContainer, ProposalParts, blobs_fit, split_off_blobs};
 use crate::{
-    AttestationData, BeaconBlockHeader, Container, DecodeError, Fork, Graffiti, PayloadAttestationData,
-    Preset, Root, SignatureBytes, SignedVoluntaryExit, Slot, ValidatorIndex,
+    AttestationData, Fork, Graffiti, PayloadAttestationData, Preset, SignatureBytes, SignedVoluntaryExit,
+    ValidatorIndex,
 };
 
 /// An aggregated attestation by validators from one or more committees.
@@ -70,7 +67,7 @@ pub struct PayloadAttestation {
     pub signature: SignatureBytes,
 }
 
-/// A block body. The execution payload is published later, in an [`ExecutionPayloadEnvelope`].
+/// A block body. The execution payload is published later, in an envelope.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
 )]
@@ -105,118 +102,26 @@ pub struct BeaconBlockBody {
 }
 
 /// An unsigned beacon block, which contains a bid instead of an execution payload.
-#[derive(
-    Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
-)]
-pub struct BeaconBlock {
-    /// The block's slot.
-    pub slot: Slot,
-    /// The proposer.
-    pub proposer_index: ValidatorIndex,
-    /// The parent block's root.
-    pub parent_root: Root,
-    /// The beacon state root after this block.
-    pub state_root: Root,
-    /// The block's body.
-    pub body: BeaconBlockBody,
-}
+pub type BeaconBlock = Block<BeaconBlockBody>;
+/// A block with its proposer's signature.
+pub type SignedBeaconBlock = SignedBlock<BeaconBlockBody>;
+/// A block with the payload that its proposer built.
+pub type BlockContents = Contents<BeaconBlockBody, ExecutionRequests>;
 
-/// A block with its proposer's signature, as it is published.
-#[derive(
-    Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
-)]
-pub struct SignedBeaconBlock {
-    /// The block.
-    pub message: BeaconBlock,
-    /// The proposer's signature over the block, in the [`BeaconProposer`](crate::DomainType::BeaconProposer) domain.
-    pub signature: SignatureBytes,
-}
-
-/// A block with the payload that its proposer built, as a beacon node produces it.
-#[derive(
-    Clone, Debug, Default, PartialEq, Eq, SszEncode, SszDecode, HashTreeRoot, Serialize, Deserialize,
-)]
-pub struct BlockContents {
-    /// The block.
-    pub block: BeaconBlock,
-    /// The payload envelope, which the proposer signs separately from the block.
-    pub execution_payload_envelope: ExecutionPayloadEnvelope,
-    /// A proof for each cell of each blob.
-    pub kzg_proofs: CellProofs,
-    /// The blobs.
-    pub blobs: Blobs,
-}
-
-/// Treats a Gloas `BeaconBlock` as a blinded proposal. From Gloas on, the execution payload is in a separate envelope, so the block itself
-/// contains no transactions.
-impl ProposalContainer for BeaconBlock {
-    type Signed = SignedBeaconBlock;
+impl Body for BeaconBlockBody {
+    type Requests = ExecutionRequests;
     const PRESET: Preset = PRESET;
-    const FORKS: &'static [Fork] = &[Fork::Gloas];
-    const BLINDED: bool = true;
+    const FORK: Fork = Fork::Gloas;
 
-    fn parts(&self) -> ProposalParts {
-        let bid = &self.body.signed_execution_payload_bid.message;
-        ProposalParts {
-            header: BeaconBlockHeader {
-                slot: self.slot,
-                proposer_index: self.proposer_index,
-                parent_root: self.parent_root,
-                state_root: self.state_root,
-                body_root: self.body.root(),
-            },
-            randao_reveal: self.body.randao_reveal,
-            graffiti: self.body.graffiti,
-            fee_recipient: bid.fee_recipient,
-            is_self_built: bid.builder_index == SELF_BUILD,
-            // Only the beacon node that built it would have the payload.
-            has_payload: bid.builder_index != SELF_BUILD,
-            lacks_blobs: false,
-            own_payload_root: None,
-            transactions_root: None,
-            blobs_fit: true,
-            is_payload_empty: false,
-            builder_bid: self.body.signed_execution_payload_bid.of_builder(),
-            parent_payload: Some(bid.parent_block_hash),
-        }
-    }
-}
-
-impl ProposalContainer for BlockContents {
-    type Signed = SignedBeaconBlock;
-    const PRESET: Preset = PRESET;
-    const FORKS: &'static [Fork] = &[Fork::Gloas];
-    const BLINDED: bool = false;
-
-    fn parts(&self) -> ProposalParts {
-        self.parts_with_blobs(self.blobs.len())
+    fn randao_reveal(&self) -> SignatureBytes {
+        self.randao_reveal
     }
 
-    fn parts_of_ssz(ssz: &[u8]) -> Result<ProposalParts, DecodeError> {
-        let (without_blobs, blobs) = split_off_blobs::<4>(ssz);
-        Ok(BlockContents::from_ssz(without_blobs)?.parts_with_blobs(blobs))
+    fn graffiti(&self) -> Graffiti {
+        self.graffiti
     }
-}
 
-impl BlockContents {
-    /// Like [`ProposalContainer::parts`], but takes the blob count as an argument, so that the blobs need not be decoded.
-    fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
-        let block = self.block.parts();
-        let bid = &self.block.body.signed_execution_payload_bid.message;
-        let envelope = &self.execution_payload_envelope;
-        let is_own = bid.builder_index == SELF_BUILD && envelope.is_promised_by(bid, &block.header);
-        let proofs = self.kzg_proofs.len();
-        let lacks_blobs = blobs != bid.blob_kzg_commitments.len();
-        ProposalParts {
-            fee_recipient: envelope.payload.fee_recipient,
-            // The blobs may stay with the node whose beacon node built them.
-            has_payload: is_own && (!lacks_blobs || blobs == 0),
-            lacks_blobs,
-            own_payload_root: Some(envelope.root()),
-            blobs_fit: (lacks_blobs && blobs == 0)
-                || blobs_fit(bid.blob_kzg_commitments.len(), blobs, proofs, CELLS_PER_BLOB),
-            is_payload_empty: envelope.payload.transactions.is_empty(),
-            ..block
-        }
+    fn bid(&self) -> &SignedExecutionPayloadBid {
+        &self.signed_execution_payload_bid
     }
 }

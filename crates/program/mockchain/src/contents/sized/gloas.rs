@@ -1,5 +1,8 @@
-//! Builds and decodes Gloas blocks. This file is compiled once per preset: the parent module imports the preset's containers as `sized`.
+//! Builds and decodes blocks from Gloas on. This file is compiled once per preset: the parent module imports the preset's containers as
+//! `sized`.
 
+use eth::containers::block::{Block, Body, Contents};
+use eth::containers::gloas::ExecutionRequests;
 use eth::{Container, DecodeError, Fork, Proposal, Root};
 
 use super::super::blobs::{self, Bundle};
@@ -8,11 +11,23 @@ use super::super::{
 };
 use super::fulu;
 use super::sized::attestation::Attestation as SameBytes;
-use super::sized::gloas::{Attestation, BeaconBlock, BeaconBlockBody, BlockContents, PayloadAttestation};
+use super::sized::gloas::{Attestation, BeaconBlock, BeaconBlockBody, PayloadAttestation};
+use super::sized::heze;
 
 pub(in crate::contents) fn assemble(plan: &Plan) -> Proposal {
+    match plan.fork {
+        Fork::Gloas => assemble_as::<BeaconBlockBody>(plan),
+        _ => assemble_as::<heze::BeaconBlockBody>(plan),
+    }
+}
+
+fn assemble_as<B>(plan: &Plan) -> Proposal
+where
+    B: Body<Requests: From<ExecutionRequests>> + From<BeaconBlockBody>,
+{
     let Bundle { commitments, proofs, blobs } = blobs::bundle(plan.slot, plan.blobs);
     let payload = PayloadPlan {
+        fork: plan.fork,
         slot: plan.slot,
         parent_root: plan.parent_root,
         payload: plan.payload,
@@ -22,7 +37,7 @@ pub(in crate::contents) fn assemble(plan: &Plan) -> Proposal {
     let attestations: Vec<Attestation> =
         plan.aggregates.iter().map(fulu::attestation).map(hashed_anew).collect();
     let votes: Vec<PayloadAttestation> = plan.payload_votes.iter().map(payload_attestation).collect();
-    let mut block = BeaconBlock {
+    let block = BeaconBlock {
         slot: plan.slot,
         proposer_index: plan.proposer_index,
         parent_root: plan.parent_root,
@@ -38,6 +53,7 @@ pub(in crate::contents) fn assemble(plan: &Plan) -> Proposal {
             ..Default::default()
         },
     };
+    let mut block: Block<B> = block.upgrade();
     let header = eth::BeaconBlockHeader {
         slot: block.slot,
         proposer_index: block.proposer_index,
@@ -47,15 +63,18 @@ pub(in crate::contents) fn assemble(plan: &Plan) -> Proposal {
     };
     block.state_root = state_root_after(plan.parent_state_root, &header);
     if plan.by_builder {
-        return Proposal::new(Fork::Gloas, &block).expect("these are Gloas' containers");
+        return Proposal::new(plan.fork, &block).expect("these are the fork's containers");
     }
-    let execution_payload_envelope = payload.envelope(block.root());
-    let contents = BlockContents { block, execution_payload_envelope, kzg_proofs: proofs, blobs };
-    Proposal::new(Fork::Gloas, &contents).expect("these are Gloas' containers")
+    let execution_payload_envelope = payload.gloas_envelope(block.root()).upgrade::<B::Requests>();
+    let contents = Contents { block, execution_payload_envelope, kzg_proofs: proofs, blobs };
+    Proposal::new(plan.fork, &contents).expect("these are the fork's containers")
 }
 
-pub(in crate::contents) fn content(block_ssz: &[u8]) -> Result<Content, DecodeError> {
-    let body = BeaconBlock::from_ssz(block_ssz)?.body;
+pub(in crate::contents) fn content(fork: Fork, block_ssz: &[u8]) -> Result<Content, DecodeError> {
+    let body = match fork {
+        Fork::Gloas => BeaconBlock::from_ssz(block_ssz)?.body.into(),
+        _ => heze::BeaconBlock::from_ssz(block_ssz)?.body,
+    };
     let old = |attestation: &Attestation| SameBytes::from_ssz(&attestation.to_ssz());
     let attestations: Vec<SameBytes> = body.attestations.iter().map(old).collect::<Result<_, _>>()?;
     let votes = body.payload_attestations.iter().map(|votes| PayloadVotes {

@@ -94,6 +94,7 @@ impl ChainState {
         let built_on = built_on.ok_or(Rejection::WrongContent("payload's parent"))?;
         let builder = Builder::with_index(bid.message.builder_index).filter(|_| self.scenario.builder);
         let payload = PayloadPlan {
+            fork: self.fork_of(slot),
             slot,
             parent_root: parent.root,
             payload: self.payload_on(built_on, parent, slot, bid.message.fee_recipient),
