@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duty::{Assignment, ConsensusRules, Duty, DutyKind, EngineEvent, Reason, Time};
-use eth::Slot;
+use eth::{Epoch, Slot};
 use qbft::Kind;
 
 use crate::byzantine::Liar;
@@ -79,7 +79,10 @@ pub fn plan(seed: u64) -> Plan {
     (settings.most_liars, settings.is_observed, settings.split_keys) =
         (qbft::faults(settings.nodes), true, None);
     (settings.uplink_mbit, settings.propose_every) = (None, settings.propose_every.clamp(1, 2));
-    settings.gloas_from = settings.gloas_from.map(|_| 1);
+    // The run is too short for a later fork.
+    if let (last, Epoch(1..)) = settings.forks.last() {
+        settings.forks = settings.forks.with(last, Epoch(1));
+    }
     let liars: Vec<Liar> = Liar::ALL.into_iter().chain(Liar::FAST).collect();
     let liar = liars.get(seed as usize % (liars.len() + 1)).map(|liar| Fault::Corrupt(*liar));
     let corruptions = (0..=random.below(settings.most_liars)).filter_map(|_| {

@@ -4,7 +4,7 @@ mod beacon_nodes;
 mod releases;
 
 use duty::Time;
-use eth::{Address, Epoch, Preset};
+use eth::{Address, Epoch, Fork, LocalForks, Preset};
 
 use crate::byzantine::Liar;
 use crate::faults::Fault;
@@ -141,8 +141,8 @@ impl Plan {
         let mut faults = faults(&mut random, own, settings.nodes, faults_end);
         let extra = extra_faults(base, &mut settings, faults_end, faults.len());
         faults.extend(extra);
-        let of_gloas = faults_of_gloas(base, &mut settings, (faults_end, end), faults.len());
-        faults.extend(of_gloas);
+        let of_forks = faults_of_forks(base, &mut settings, (faults_end, end), faults.len());
+        faults.extend(of_forks);
         let lasting = lasting_faults(base, settings.nodes, faults_end, faults.len());
         faults.extend(lasting);
         faults.extend(faults_of_machines(base, settings.nodes, faults_end, faults.len()));
@@ -250,20 +250,38 @@ fn extra_faults(base: u64, settings: &mut Settings, faults_end: u64, first: usiz
     planned.collect()
 }
 
-/// In one world of four the chain forks to Gloas, and beacon nodes may miss blocks and payloads. This has a random stream of its
-/// own, so the other worlds are as they would be without it.
-fn faults_of_gloas(
+/// Half of the chains start at the latest fork, a quarter stay at Fulu, and a quarter pass from Fulu through each later fork within the
+/// epochs up to `last`. Two forks may begin in the same epoch.
+pub(crate) fn draw_forks(random: &mut Random, last: u64) -> LocalForks {
+    match random.below(4) {
+        0 => {
+            let mut forks = LocalForks::FULU;
+            let mut epoch = 1;
+            for fork in Fork::ALL.into_iter().filter(|fork| *fork > Fork::Fulu) {
+                epoch = random.between(epoch, epoch.max(last as i64));
+                forks = forks.with(fork, Epoch(epoch as u64));
+            }
+            forks
+        }
+        1 => LocalForks::FULU,
+        _ => LocalForks::LATEST,
+    }
+}
+
+/// Draws the chain's forks. From Gloas on, beacon nodes may miss blocks and payloads. This has a random stream of its own, so the worlds
+/// at Fulu are as they would be without it.
+fn faults_of_forks(
     base: u64,
     settings: &mut Settings,
     (faults_end, end): (u64, u64),
     first: usize,
 ) -> Vec<Planned> {
     let mut random = Random::new(base ^ 0x0610_a500);
-    if !random.one_in(4) {
+    let epochs = end / Preset::Minimal.slots_per_epoch();
+    settings.forks = draw_forks(&mut random, epochs.saturating_sub(2));
+    if settings.forks == LocalForks::FULU {
         return Vec::new();
     }
-    let epochs = (end / Preset::Minimal.slots_per_epoch()) as i64;
-    settings.gloas_from = Some(random.between(1, (epochs - 2).max(1)) as u64);
     let planned = (first..first + random.below(8)).map(|number| {
         let at = Time(0).plus_ms(random.between(0, faults_end as i64 * 12_000 - 1));
         let fault = Fault::Sees(SeenBlock::FAULTS[random.below(SeenBlock::FAULTS.len())]);

@@ -131,7 +131,7 @@ mod tests {
         let outcome = Outcome { hash: 0xab, events: 12, ..Outcome::default() };
         let expected = concat!(
             "seed 7: 4 nodes, 2 validators, 22 slots, faults end in slot 6, then dead: [3]; ",
-            "14 faults, 12 events, log 00000000000000ab: all invariants hold"
+            "18 faults, 12 events, log 00000000000000ab: all invariants hold"
         );
         assert_eq!(world(&plan, &outcome), expected);
     }

@@ -136,7 +136,7 @@ fn conditions(world: &World, dead: &[usize]) -> Option<Conditions> {
     match world.routine_fault.map(|(routine_fault, _)| routine_fault) {
         _ if world.has_liar() || !world.checks.excluded.is_empty() => None,
         // Since Gloas duties are due earlier, and there are more of them.
-        _ if world.settings.gloas_from.is_some() => None,
+        _ if world.settings.forks != eth::LocalForks::FULU => None,
         // Several beacon nodes cost requests, and spare their node a slow one.
         _ if world.nodes.iter().any(|node| node.endpoints.setup.rules.roles.len() > 1) => None,
         None if dead.is_empty() => Some(Conditions::Healthy),

@@ -249,12 +249,8 @@ impl World {
             genesis_validators_root: Root([7; 32]),
             genesis_fork_version: Version([0, 0, 0, 1]),
         };
-        let mut spec = Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu);
+        let mut spec = settings.forks.apply(Spec::local(Preset::Minimal, genesis, 12_000, Fork::LATEST));
         spec.slots_per_epoch = settings.slots_per_epoch;
-        if let Some(epoch) = settings.gloas_from {
-            let gloas = spec.forks.iter_mut().find(|scheduled| scheduled.fork == Fork::Gloas);
-            gloas.expect("it is a known fork").epoch = Epoch(epoch);
-        }
         let cryptography = match settings.has_real_signatures {
             true => Cryptography::real(settings.seed, settings.validators, settings.nodes),
             false => Cryptography::Simulated,

@@ -4,6 +4,7 @@ mod constants;
 mod difference;
 mod from_api;
 mod known_chain;
+mod local_forks;
 mod to_api;
 
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,7 @@ use crate::{Domain, DomainType, Epoch, Fork, ForkVersions, Preset, Root, Slot, V
 
 pub use difference::Difference;
 pub use known_chain::{Announcement, KnownChain};
+pub use local_forks::{InvalidForks, LocalForks};
 
 /// `FAR_FUTURE_EPOCH`: the placeholder epoch for a fork that is not scheduled.
 pub const FAR_FUTURE_EPOCH: Epoch = Epoch(u64::MAX);
@@ -57,7 +59,7 @@ pub struct NewerFork {
 impl NewerFork {
     /// Returns the name as it is written in a sentence, such as `Izar`.
     pub fn title(&self) -> String {
-        title_case(&self.name)
+        title_case(&self.name.replace('_', " "))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use clap::{Args, ValueEnum};
 use devnet::run::{BadBlocks, BeaconFault, Foreign, NamedClients, SlowNode};
-use mockchain::LaterFork;
+use eth::LocalForks;
 use url::Url;
 
 use super::values::{PathToWrite, node_at_slot, validator_at_slot};
@@ -131,10 +131,11 @@ pub(crate) struct Devnet {
     /// Slots per epoch, to cover many epochs with the mainnet preset [default: from the preset]
     #[arg(long, conflicts_with = "beacon_node", help_heading = "Chain")]
     pub(crate) slots_per_epoch: Option<u64>,
-    /// Schedule a later fork on the embedded chain, which starts at Fulu: FORK@EPOCH, for example gloas@2
-    #[arg(long, value_name = "FORK@EPOCH", conflicts_with = "beacon_node", help_heading = "Chain")]
-    pub(crate) fork: Option<LaterFork>,
-    /// Slot duration in milliseconds [default: as fast as this machine can sustain, but at least 2000; 3000 with a fork; longer with killed
+    /// Fork schedule of the embedded chain, for example fulu@0,gloas@2,heze@3. Without an entry for epoch 0, the chain starts at the fork
+    /// before the first one named [default: heze@0]
+    #[arg(long, value_name = "FORK@EPOCH,…", conflicts_with = "beacon_node", help_heading = "Chain")]
+    pub(crate) fork: Option<LocalForks>,
+    /// Slot duration in milliseconds [default: as fast as this machine can sustain, but at least 3000, or 2000 at Fulu; longer with killed
     /// nodes, since each round with a killed leader takes time; 12000 with simulated latency, --beacon-nodes or --beacon-fault]
     #[arg(long, help_heading = "Chain")]
     pub(crate) slot_ms: Option<u64>,

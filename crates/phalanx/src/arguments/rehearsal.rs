@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use eth::LocalForks;
 
 use super::values::listen_address;
 
@@ -17,8 +18,15 @@ pub(crate) enum Rehearsal {
     ///
     /// Starts a chain and four nodes in a temporary directory, and simulates the other operators. At the prompt, you type the same commands
     /// as for a real cluster. When you quit, the nodes are stopped and their files deleted. No config file is read. Type `fork` at the
-    /// prompt to take the cluster through the Gloas fork with three simulated MEV relays.
-    Start(RehearsalPace),
+    /// prompt to take the cluster through the next fork, with three simulated MEV relays.
+    Start {
+        #[command(flatten)]
+        pace: RehearsalPace,
+        /// Fork schedule, for example heze@0 or fulu@0,gloas@20,heze@30. Without an entry for epoch 0, the chain starts at the fork before
+        /// the first one named [default: Fulu, then Gloas after one day and Heze after two]
+        #[arg(long, value_name = "FORK@EPOCH,…")]
+        fork: Option<LocalForks>,
+    },
     /// Run a simulated chain to use in place of beacon nodes
     ///
     /// The chain has its own validators, accepts deposits, and has queues of only a few epochs. It prints the next steps and a summary of
@@ -28,6 +36,10 @@ pub(crate) enum Rehearsal {
         chain: RehearsalChain,
         #[command(flatten)]
         pace: RehearsalPace,
+        /// Fork schedule, for example fulu@0,gloas@20,heze@30. Without an entry for epoch 0, the chain starts at the fork before the first
+        /// one named
+        #[arg(long, value_name = "FORK@EPOCH,…", default_value_t)]
+        fork: LocalForks,
     },
     /// Make the deposits in a file, in place of a wallet
     Deposit {

@@ -75,7 +75,7 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
         PresetName::Mainnet => Preset::Mainnet,
     };
     options.slots_per_epoch = arguments.slots_per_epoch;
-    options.fork = arguments.fork;
+    options.forks = arguments.fork.unwrap_or_default();
     options.foreign = arguments.foreign;
     options.relay_only = arguments.relay_only;
     options.relay = arguments.relay.map(|url| url.0);

@@ -39,9 +39,10 @@ const MAX_BYTES: usize = 16 << 20;
 
 pub(crate) fn run(command: Rehearsal) -> anyhow::Result<ExitCode> {
     match command {
-        Rehearsal::Start(pace) => prompt::run(pace),
-        Rehearsal::Chain { chain, pace } => {
-            let (config, measured) = slots::chain_config(chain.address, pace);
+        Rehearsal::Start { pace, fork } => prompt::run(pace, fork),
+        Rehearsal::Chain { chain, pace, fork } => {
+            let (mut config, measured) = slots::chain_config(chain.address, pace);
+            config.scenario.forks = fork;
             runtime()?.block_on(serve(config, measured))
         }
         Rehearsal::Deposit { file, chain } => runtime()?.block_on(deposit(&file, chain.address)),

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 
 use bls::PublicKey;
 use cluster::network::REHEARSAL;
-use eth::{Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, Spec, Version};
+use eth::{Epoch, Fork, Genesis, LocalForks, Preset, PublicKeyBytes, Root, Spec, Version};
 use sha2::{Digest, Sha256};
 
 use super::constants::{OTHERS, REHEARSAL_WAIT_EPOCHS, VALIDATORS_AT_MOST};
-use super::scenario::{LaterFork, Scenario};
+use super::scenario::Scenario;
 use crate::Error;
 use crate::keys::interop_key;
 
@@ -65,14 +65,16 @@ impl ChainConfig {
         }
     }
 
-    /// Enables builders, and schedules Gloas one day after genesis. [`Chain::hasten_gloas`](crate::Chain::hasten_gloas) brings the fork
-    /// forward.
+    /// Starts the chain at Fulu, and schedules each later fork one day after the previous one.
+    /// [`Chain::hasten_next_fork`](crate::Chain::hasten_next_fork) brings them forward.
     #[must_use]
-    pub fn with_gloas_ahead(mut self) -> ChainConfig {
+    pub fn with_forks_ahead(mut self) -> ChainConfig {
         const DAY_MS: u64 = 24 * 60 * 60 * 1000;
-        let epoch_ms = self.slot_ms.saturating_mul(self.spec().slots_per_epoch).max(1);
-        self.scenario.fork = Some(LaterFork { fork: Fork::Gloas, epoch: Epoch(DAY_MS.div_ceil(epoch_ms)) });
-        self.scenario.builder = true;
+        let day = DAY_MS.div_ceil(self.slot_ms.saturating_mul(self.spec().slots_per_epoch).max(1));
+
+        let later = Fork::ALL.into_iter().filter(|fork| *fork > Fork::Fulu).zip(1..);
+        self.scenario.forks =
+            later.fold(LocalForks::FULU, |forks, (fork, days)| forks.with(fork, Epoch(days * day)));
         self
     }
 
@@ -83,7 +85,6 @@ impl ChainConfig {
         }
     }
 
-    /// Returns the chain's spec: Fulu from genesis, followed by the scenario's fork, if any.
     pub fn spec(&self) -> Spec {
         let genesis = Genesis {
             genesis_time: self.genesis_time,
@@ -93,14 +94,11 @@ impl ChainConfig {
                 false => ChainConfig::genesis_fork_version(self.preset),
             },
         };
-        let mut spec = Spec::local(self.preset, genesis, self.slot_ms, Fork::Fulu);
+        let mut spec =
+            self.scenario.forks.apply(Spec::local(self.preset, genesis, self.slot_ms, Fork::LATEST));
         if self.scenario.is_rehearsal {
             (spec.config_name, spec.shard_committee_period) =
                 (REHEARSAL.name.into_owned(), REHEARSAL_WAIT_EPOCHS);
-        }
-        if let Some(later) = self.scenario.fork {
-            let scheduled = spec.forks.iter_mut().find(|scheduled| scheduled.fork == later.fork);
-            scheduled.expect("all known forks have a version").epoch = later.epoch;
         }
         Spec { slots_per_epoch: self.scenario.slots_per_epoch.unwrap_or(spec.slots_per_epoch), ..spec }
     }

@@ -10,9 +10,9 @@
 //! - `pool`: the attestations that are waiting for a block.
 //! - `message_log`: the accepted messages with their arrival times, and the reasons for rejections.
 //!
-//! The chain starts at Fulu. Everything that duties depend on works as on a real chain: committees, aggregators, the sync committee,
-//! proposers, parent blocks, checkpoints, justification, exits and slashing rules. Instead of a full beacon state, the chain keeps only the
-//! head's validators and balances. A block's "state root" is a hash over the preceding blocks.
+//! The chain runs Fulu and the later forks. Everything that duties depend on works as on a real chain: committees, aggregators, the sync
+//! committee, proposers, parent blocks, checkpoints, justification, exits and slashing rules. Instead of a full beacon state, the chain
+//! keeps only the head's validators and balances. A block's "state root" is a hash over the preceding blocks.
 //!
 //! A [`Scenario`] adds a builder, blobs, a reorg, or a network that includes only aggregated attestations. For the local test cluster of
 //! `phalanx rehearsal` ([`ChainConfig::rehearsal`]), the chain also accepts deposits, withdrawal requests and consolidation requests.
@@ -77,7 +77,7 @@ pub use fault::{Behaviour, BuildFault, Fault, TransientFault};
 pub use keys::interop_key;
 pub use message_log::*;
 pub use rejection::Rejection;
-pub use scenario::{LaterFork, Reorg, Scenario};
+pub use scenario::{Reorg, Scenario};
 pub use transaction::Transaction;
 pub use verdict::{Departure, Duty, EpochTally, FeeRecipient, Miss, Tally, Verdict};
 
@@ -211,15 +211,15 @@ impl Chain {
         self.shared.state().verdict(self.now_ns())
     }
 
-    /// Moves the Gloas fork to the earliest epoch that running nodes can prepare for, and returns the fork's epoch. Never postpones the
-    /// fork.
+    /// Moves the next fork to the earliest epoch that running nodes can prepare for, and returns it. Never postpones a fork. Returns `None`
+    /// if no fork is ahead.
     ///
     /// The nodes get six slots to detect the new schedule. They then get one whole epoch to publish their proposer preferences.
     ///
     /// If the fork is moved, every second block from the fork on is assigned to a validator that was deposited after genesis. In `phalanx
-    /// rehearsal`, those are the user's validators, so the user soon sees several Gloas proposals.
-    pub fn hasten_gloas(&self) -> Epoch {
-        self.shared.state().hasten_gloas(self.now_ns())
+    /// rehearsal`, those are the user's validators, so the user soon sees several proposals.
+    pub fn hasten_next_fork(&self) -> Option<eth::ScheduledFork> {
+        self.shared.state().hasten_next_fork(self.now_ns())
     }
 
     /// Makes this validator the proposer of `slot`. Must be called before any client requests that epoch's proposer duties.

@@ -1,8 +1,6 @@
 //! Optional conditions for an embedded chain, such as builders, blobs, a reorg or a later fork.
 
-use std::str::FromStr;
-
-use eth::{Epoch, Fork, Slot, ValidatorIndex};
+use eth::{Epoch, LocalForks, Slot, ValidatorIndex};
 
 use super::constants::{
     BLOBS_AT_MOST, PAYLOAD_KIB_AT_MOST, REHEARSAL_WAIT_EPOCHS, WITHDRAWABILITY_DELAY_EPOCHS,
@@ -38,22 +36,13 @@ pub struct Scenario {
     pub hides_sync_duties: bool,
     /// Overrides the preset's number of slots per epoch.
     pub slots_per_epoch: Option<u64>,
-    /// A network upgrade that is scheduled for an epoch after genesis, if any.
-    pub fork: Option<LaterFork>,
+    pub forks: LocalForks,
     /// Whether this is the local test chain on which operators practise with the `phalanx rehearsal` command, as configured by
     /// [`ChainConfig::rehearsal`](crate::ChainConfig::rehearsal).
     pub is_rehearsal: bool,
     /// Treats the deposited validators as a tiny part of the network. They attest once per epoch, are never in a sync committee, and
     /// propose only in slots assigned with [`Chain::give_block`](crate::Chain::give_block).
     pub is_cluster_tiny: bool,
-}
-
-/// A fork that activates after genesis. The chain starts at Fulu.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LaterFork {
-    /// The fork to activate. Only Gloas is supported.
-    pub fork: Fork,
-    pub epoch: Epoch,
 }
 
 /// A scheduled reorg, in which a block builds on an ancestor of the head. If that changes an epoch's dependent root, the epoch's duties are
@@ -79,28 +68,9 @@ impl Default for Scenario {
             one_subcommittee_from: None,
             hides_sync_duties: false,
             slots_per_epoch: None,
-            fork: None,
+            forks: LocalForks::LATEST,
             is_rehearsal: false,
             is_cluster_tiny: false,
-        }
-    }
-}
-
-impl FromStr for LaterFork {
-    type Err = String;
-
-    /// Parses a fork and its epoch, such as `gloas@2`.
-    fn from_str(text: &str) -> Result<LaterFork, String> {
-        let (name, epoch) =
-            text.split_once('@').ok_or("expected a fork and its first epoch, as in gloas@2")?;
-        let fork: Fork = name.parse().map_err(|why: eth::UnknownFork| why.to_string())?;
-        if fork != Fork::Gloas {
-            return Err(format!("the chain forks to {} only, not to {fork}", Fork::Gloas));
-        }
-        match epoch.parse() {
-            Ok(0) => Err("the chain begins before the fork: its first epoch is 1 at least".to_owned()),
-            Ok(epoch) => Ok(LaterFork { fork, epoch: Epoch(epoch) }),
-            Err(_) => Err(format!("{epoch:?} is no epoch")),
         }
     }
 }

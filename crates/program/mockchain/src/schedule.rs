@@ -113,7 +113,7 @@ impl Schedule {
     /// Starting at `epoch`, assigns every second block proposal to the validators that were deposited after genesis. Call this before any
     /// client has fetched the duties of `epoch`, because it changes the proposers.
     pub(crate) fn favour_deposited_from(&mut self, epoch: Epoch) {
-        self.deposited_favoured_from = Some(epoch);
+        self.deposited_favoured_from.get_or_insert(epoch);
     }
 
     /// Returns the members of the slot's payload timeliness committee, in committee order. They are drawn from the slot's attesters, and a

@@ -58,7 +58,7 @@ impl Script {
             committee_length: 512,
             sync_members: random.below(2) as u8,
             most_liars: qbft::faults(nodes),
-            gloas_from: random.one_in(4).then(|| random.between(1, 6) as u64),
+            forks: crate::plan::draw_forks(&mut random, 6),
             ..Settings::default()
         };
 

@@ -2,8 +2,10 @@
 
 use cluster::GroupKey;
 use duty::{ClientQuery, PayloadMember, Signed, Submission};
+use eth::containers::block::{Body, Contents};
 use eth::containers::gloas::{ExecutionRequests, SELF_BUILD};
 use eth::containers::minimal::gloas::{BeaconBlock, BlockContents};
+use eth::containers::minimal::heze;
 use eth::{
     Address, BuilderRequestAuth, Container as _, Epoch, Fork, OwnPayload, PayloadAttestationData,
     PayloadAttestationMessage, PayloadSignature, Proposal, ProposerPreferences, Root, SignatureBytes,
@@ -87,13 +89,16 @@ impl Chain {
         let envelope = &mut contents.execution_payload_envelope;
         envelope.payload.parent_hash = built_on;
         envelope.builder_index = SELF_BUILD;
-        (envelope.beacon_block_root, envelope.parent_beacon_block_root) = (contents.block.root(), parent);
+        envelope.parent_beacon_block_root = parent;
         (envelope.payload.slot_number, envelope.payload.fee_recipient) = (slot.0, fees);
         if builds != Builds::EmptyPayload {
             envelope.payload.transactions =
                 vec![TRANSACTION.to_vec().try_into().expect("it is short")].into();
         }
-        Proposal::new(Fork::Gloas, &contents).expect("Gloas has these containers")
+        match self.spec.fork_at_slot(slot) {
+            Fork::Heze => linked::<heze::BeaconBlockBody>(contents.upgrade()),
+            _ => linked(contents),
+        }
     }
 
     /// A block whose payload a builder has. Its bid pays so many Gwei to that address.
@@ -106,7 +111,7 @@ impl Chain {
     ) -> Proposal {
         let mut block = self.bare_block(slot, randao_reveal, parent, (5, fees));
         block.body.signed_execution_payload_bid.message.value = gwei;
-        Proposal::new(Fork::Gloas, &block).expect("Gloas has these containers")
+        self.without_payload(block)
     }
 
     /// A block whose bid only promises so many Gwei. The engine itself verifies a bid, so this signature is real.
@@ -125,7 +130,7 @@ impl Chain {
         let domain = self.spec.domain(eth::DomainType::BeaconBuilder, self.spec.epoch_of(slot));
         let root = eth::signing_root(bid.message.root(), domain);
         bid.signature = SignatureBytes(builder_secret(builder).sign(root.as_bytes()).to_bytes());
-        Proposal::new(Fork::Gloas, &block).expect("Gloas has these containers")
+        self.without_payload(block)
     }
 
     fn bare_block(
@@ -141,9 +146,27 @@ impl Chain {
         block.body.graffiti.0 = self.graffiti;
         let bid = &mut block.body.signed_execution_payload_bid.message;
         (bid.builder_index, bid.fee_recipient, bid.slot) = (builder, fees, slot);
-        bid.execution_requests_root = ExecutionRequests::default().root();
+        bid.execution_requests_root = match self.spec.fork_at_slot(slot) {
+            Fork::Heze => eth::containers::heze::ExecutionRequests::default().root(),
+            _ => ExecutionRequests::default().root(),
+        };
         block
     }
+
+    /// The block alone, in the containers of its slot's fork.
+    fn without_payload(&self, block: BeaconBlock) -> Proposal {
+        let proposal = match self.spec.fork_at_slot(block.slot) {
+            Fork::Heze => Proposal::new::<heze::BeaconBlock>(Fork::Heze, &block.upgrade()),
+            _ => Proposal::new(Fork::Gloas, &block),
+        };
+        proposal.expect("the fork has these containers")
+    }
+}
+
+/// Makes the envelope name its block.
+fn linked<B: Body>(mut contents: Contents<B, B::Requests>) -> Proposal {
+    contents.execution_payload_envelope.beacon_block_root = contents.block.root();
+    Proposal::new(B::FORK, &contents).expect("the fork has these containers")
 }
 
 /// The hash of the payload of every parent, and that of the payload before it.

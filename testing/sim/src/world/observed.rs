@@ -237,7 +237,7 @@ impl World {
             };
             expect(DutyKind::Attester, assignments(self.chain.attesters(slot)));
             let proposer = self.chain.proposer(slot).filter(|_| slot.0 > 0);
-            expect(DutyKind::Proposer, proposer.map(|proposer| proposer.key.into()).into_iter().collect());
+            expect(DutyKind::Proposer, proposer.iter().map(|proposer| proposer.key.into()).collect());
             expect(DutyKind::Aggregator, assignments(self.chain.aggregators(slot)));
             let members = self.chain.signing_members(slot);
             expect(DutyKind::SyncMessage, members.iter().map(|member| member.key.into()).collect());
@@ -248,7 +248,7 @@ impl World {
             );
             let members = self.chain.payload_members(slot);
             expect(DutyKind::PayloadAttestation, members.iter().map(|member| member.key.into()).collect());
-            let proposer = self.chain.proposer(slot).filter(|_| self.chain.is_gloas(slot));
+            let proposer = proposer.filter(|_| self.chain.is_gloas(slot));
             for kind in [DutyKind::Payload, DutyKind::ProposerPreferences] {
                 expect(kind, proposer.iter().map(|proposer| proposer.key.into()).collect());
             }

@@ -2,6 +2,7 @@
 
 use duty::beacon_nodes::{BeaconRules, Clients, Role};
 use duty::{ConsensusRules, Protocol};
+use eth::LocalForks;
 
 use super::doppelganger::SplitKeys;
 
@@ -62,8 +63,7 @@ pub struct Settings {
     pub recomputes_times: bool,
     /// When in the slot beacon nodes report a new head. None if they never do.
     pub head_ms: Option<i64>,
-    /// The epoch in which the chain forks from Fulu to Gloas. None if it does not.
-    pub gloas_from: Option<u64>,
+    pub forks: LocalForks,
     /// How the cluster begins if its keys were split. None for new keys, which need no doppelganger check.
     pub split_keys: Option<SplitKeys>,
 }
@@ -135,7 +135,7 @@ impl Default for Settings {
             is_observed: true,
             recomputes_times: false,
             head_ms: Some(2_000),
-            gloas_from: None,
+            forks: LocalForks::LATEST,
             split_keys: None,
         }
     }

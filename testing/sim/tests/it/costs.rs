@@ -1,5 +1,6 @@
 //! Tests a sample of the bounds on what duties cost. A few hundred random worlds include too few similar ones to check their averages.
 
+use eth::LocalForks;
 use sim::cost::Costs;
 use sim::plan::{Plan, QUIET_SLOTS};
 use sim::routine_fault::RoutineFault;
@@ -14,7 +15,7 @@ fn require_usual_costs(row: &str, is_chosen: fn(&Plan) -> bool) {
     let plans = plans.filter(|plan| {
         let settings = &plan.settings;
         let is_plain =
-            settings.gloas_from.is_none() && settings.old_nodes.is_empty() && plan.still_lying.is_none();
+            settings.forks == LocalForks::FULU && settings.old_nodes.is_empty() && plan.still_lying.is_none();
         is_plain && settings.rules == duty::ConsensusRules::FAST && is_chosen(plan)
     });
     let outcomes = plans.map(|plan| run(&plan, false)).inspect(|outcome| assert_eq!(outcome.violation, None));

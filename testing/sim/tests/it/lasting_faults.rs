@@ -11,7 +11,11 @@ use sim::world::{Settings, World, attesting};
 #[test]
 fn no_duty_is_missed_without_finality_or_while_the_fee_recipient_changes() {
     let new = Address([0xa1; 20]);
-    let mut world = World::new(Settings { propose_every: 1, gloas_from: Some(2), ..Settings::default() });
+    let mut world = World::new(Settings {
+        propose_every: 1,
+        forks: "gloas@2,heze@3".parse().expect("a schedule"),
+        ..Settings::default()
+    });
     world.run_until(world.at(3, 5_000));
     world.inject_fault(Fault::LosesFinality, 0);
     world.inject_fault(Fault::FeeRecipient(new), 0);

@@ -22,7 +22,11 @@ fn what_completes_under_the_old_rules_completes_under_the_new() {
 
 fn differences(fault: Fault) -> Vec<Difference> {
     let mut plan = paired::plan(0);
-    let settings = Settings { propose_every: 1, gloas_from: Some(1), ..Settings::default() };
+    let settings = Settings {
+        propose_every: 1,
+        forks: "gloas@1,heze@2".parse().expect("a schedule"),
+        ..Settings::default()
+    };
     plan = Plan { settings, faults: vec![Planned { number: 0, at: Time(0), node: 1, fault }], ..plan };
     paired::compare(&plan).expect("all invariants hold").counts.into_keys().collect()
 }

@@ -6,7 +6,12 @@ use sim::world::{Settings, World, proposing};
 
 /// The bytes that all nodes send in a slot with a block of so many blobs, and whether the block is published.
 fn propose(rules: ConsensusRules, blobs: u8, uplink_mbit: u64) -> (u64, bool) {
-    let mut world = World::new(Settings { rules, uplink_mbit: Some(uplink_mbit), ..Settings::default() });
+    let mut world = World::new(Settings {
+        rules,
+        forks: eth::LocalForks::FULU,
+        uplink_mbit: Some(uplink_mbit),
+        ..Settings::default()
+    });
     world.nodes.iter_mut().for_each(|node| node.beacon.builds = Builds::Blobs(blobs));
     let sent = |world: &World| (0..4).map(|node| world.bytes_sent(node)).sum::<u64>();
     world.run_until_slot(4);

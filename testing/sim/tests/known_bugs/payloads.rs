@@ -12,7 +12,11 @@ use sim::world::{Settings, World, of_kind};
 const FIRST: u64 = 8;
 
 fn world() -> World {
-    World::new(Settings { gloas_from: Some(1), sync_members: 0, ..Settings::default() })
+    World::new(Settings {
+        forks: "gloas@1,heze@2".parse().expect("a schedule"),
+        sync_members: 0,
+        ..Settings::default()
+    })
 }
 
 /// A world in which all beacon nodes have seen the same of the block of slot 11.
@@ -103,8 +107,12 @@ pub(crate) fn only_the_decided_payload_is_signed() {
 
 #[test]
 pub(crate) fn votes_are_due_earlier_since_the_fork() {
-    let mut world =
-        World::new(Settings { gloas_from: Some(1), sync_members: 0, head_ms: None, ..Settings::default() });
+    let mut world = World::new(Settings {
+        forks: "gloas@1,heze@2".parse().expect("a schedule"),
+        sync_members: 0,
+        head_ms: None,
+        ..Settings::default()
+    });
     world.run_until_slot(11);
     let begun = |slot| {
         let voting = of_kind(slot, DutyKind::Attester);

@@ -186,12 +186,12 @@ fn a_false_summary_does_not_match_the_envelope() {
 }
 
 #[test]
-fn a_summary_belongs_to_a_self_built_block_of_gloas_and_to_no_other() {
+fn a_summary_belongs_to_a_self_built_block_from_gloas_on_and_to_no_other() {
     let summary = EnvelopeSummary { root: Root([9; 32]), fee_recipient: RECIPIENT, is_empty: false };
     for form in forms() {
         let held = blinded(form, USUAL);
         assert_eq!(
-            received(&held, (form.1 != Fork::Gloas).then_some(summary)),
+            received(&held, (form.1 < Fork::Gloas).then_some(summary)),
             Err(DecodeError::NotOwnPayload)
         );
         let cut = &held.to_ssz()[..100];

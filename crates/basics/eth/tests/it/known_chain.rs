@@ -31,6 +31,11 @@ fn gloas_at(epoch: u64) -> Spec {
     with("GLOAS_FORK_EPOCH", epoch)
 }
 
+fn schedule_gloas(spec: &mut Spec, epoch: u64) {
+    let gloas = spec.forks.iter_mut().find(|scheduled| scheduled.fork == Fork::Gloas);
+    gloas.expect("a known fork").epoch = Epoch(epoch);
+}
+
 /// A chain of which a node has seen epoch 500 finalized.
 fn known(spec: Spec) -> KnownChain {
     KnownChain::new(spec, Epoch(500))
@@ -72,7 +77,7 @@ fn no_constant_and_no_settled_fork_can_be_changed() {
 fn the_version_of_a_fork_may_change_until_the_fork_begins() {
     let mut reported = with("GLOAS_FORK_VERSION", "0x07000002");
     assert_eq!(fulu().require_same(&reported, FAR_FUTURE_EPOCH), Ok(()), "the fork is not scheduled");
-    reported.forks.last_mut().expect("Gloas").epoch = Epoch(600);
+    schedule_gloas(&mut reported, 600);
     assert_eq!(gloas_at(600).require_same(&reported, Epoch(599)), Ok(()));
     assert_eq!(
         gloas_at(600).require_same(&reported, Epoch(600)).expect_err("it has begun").key,
@@ -84,7 +89,7 @@ fn the_version_of_a_fork_may_change_until_the_fork_begins() {
 fn a_beacon_node_with_other_due_times_of_gloas_is_still_of_the_chain() {
     for key in ["ATTESTATION_DUE_BPS_GLOAS", "PAYLOAD_DUE_BPS", "PAYLOAD_ATTESTATION_DUE_BPS"] {
         let mut reported = with(key, 9_000);
-        reported.forks.last_mut().expect("Gloas").epoch = Epoch(400);
+        schedule_gloas(&mut reported, 400);
         assert_eq!(known(gloas_at(400)).admit(&reported), Ok(()), "{key}");
     }
 }

@@ -224,7 +224,8 @@ fn normal_transitions_raise_no_alarm() {
     results.push(("the first start", Trial::new(usual()).require_calm(&[])));
     results.push((
         "the fork to Gloas",
-        Trial::new(Settings { gloas_from: Some(2), ..usual() }).require_calm(&[|_| {}]),
+        Trial::new(Settings { forks: "gloas@2,heze@3".parse().expect("a schedule"), ..usual() })
+            .require_calm(&[|_| {}]),
     ));
     assert_all(results.into_iter().map(|(name, result)| (name.to_owned(), result)));
 }

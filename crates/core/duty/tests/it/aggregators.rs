@@ -84,7 +84,7 @@ fn lied_to(settings: Settings, duty: Duty, lie: Lie) -> World {
     let mut world = World::new(settings);
     let liar = leader(duty, 1, 4);
     world.checks.liars.insert(liar);
-    world.run_until(world.at(duty.slot.0, 7_000));
+    world.run_until(world.at(duty.slot.0, 5_000));
     world.nodes[liar].lie = Some(lie);
     world.run_until_slot(duty.slot.0 + 1);
     world.nodes[liar].lie = None;
@@ -325,7 +325,7 @@ fn a_majority_cannot_make_a_node_sign_two_aggregates_of_one_committee() {
     let mut world = World::new(crowded());
     let duty = aggregating(9);
     world.checks.liars.extend([1, 2, 3]);
-    world.run_until(world.at(9, 7_900));
+    world.run_until(world.at(9, 5_900));
     let data = world.chain.attestation_data(Slot(9), &world.nodes[0].beacon);
     let different = |(place, duty): (usize, &eth::AttesterDuty)| {
         let bits = (0..31).map(|vote| vote <= place).collect();

@@ -12,9 +12,10 @@ const SLOT: u64 = 6;
 /// The beacon node whose block the cluster has published, and when its signature was complete.
 fn published(mut world: World) -> (u8, i64) {
     world.run_until_slot(SLOT + 1);
-    let node = world.nodes.iter().find(|node| !node.blocks.is_empty()).expect("a block is published");
-    let built = node.endpoints.built.iter().find(|(_, root)| *root == node.blocks[0].block_root());
-    (built.expect("its own beacon nodes have built it").0.0, completed_ms(&world, 0, proposing(SLOT)))
+    let block = world.nodes.iter().find_map(|node| node.blocks.first()).expect("a block is published");
+    let mut built = world.nodes.iter().flat_map(|node| &node.endpoints.built);
+    let built = built.find(|(_, root)| *root == block.block_root());
+    (built.expect("a beacon node has built it").0.0, completed_ms(&world, 0, proposing(SLOT)))
 }
 
 /// Three beacon nodes whose blocks are worth more from one to the next, until the last one is changed.

@@ -144,7 +144,7 @@ fn a_majority_on_a_chain_with_few_blocks_is_followed_and_built_on() {
         assert_right_votes(&world, 6..14, "on the sparse chain");
         let blocks = world.nodes.iter().flat_map(|node| &node.blocks);
         let parents: Vec<_> = blocks.map(|block| block.proposal().parent_root()).collect();
-        assert_eq!(parents, [sim::world::chain::block_root(Slot(5), 0)]);
+        assert_eq!(parents, [sim::world::chain::block_root(Slot(5), 0); 4]);
         assert_eq!(world.nodes[0].endpoints.followed.last().map(|(_, _, head)| head.slot), Some(Slot(5)));
     }
 }

@@ -55,7 +55,7 @@ fn an_empty_slot_is_voted_on_when_it_is_due_whatever_one_beacon_node_does() {
         world.run_until_slot(10);
         assert_right_votes(&world, 3..10, &format!("{fault:?}"));
         assert!(
-            [5, 6, 8].iter().all(|slot| (3_999..4_150).contains(&decided_ms(&world, *slot))),
+            [5, 6, 8].iter().all(|slot| (3_000..3_150).contains(&decided_ms(&world, *slot))),
             "{fault:?}"
         );
     }
@@ -63,7 +63,7 @@ fn an_empty_slot_is_voted_on_when_it_is_due_whatever_one_beacon_node_does() {
 
 #[test]
 fn a_block_that_only_one_beacon_node_has_in_time_gets_the_vote_except_as_a_target() {
-    let mut world = with_blocks_at([4_500, 4_500, 3_900]);
+    let mut world = with_blocks_at([3_500, 3_500, 2_900]);
     world.run_until_slot(12);
     assert_right_votes(&world, 1..8, "late blocks");
     let without_block = Beacon { lacks_block: Some(Slot(8)), ..Beacon::default() };

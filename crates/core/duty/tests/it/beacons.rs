@@ -10,7 +10,8 @@ use sim::world::{Settings, World, attesting, leader, proposing};
 #[test]
 fn heads_may_differ_but_checkpoints_may_not() {
     // With three different heads, none gets enough sync committee messages. That case is tested elsewhere.
-    let mut world = World::new(Settings { sync_members: 0, ..Settings::default() });
+    let mut world =
+        World::new(Settings { forks: eth::LocalForks::FULU, sync_members: 0, ..Settings::default() });
     for (node, head) in [(0, 0), (1, 1), (2, 2), (3, 1)] {
         world.nodes[node].beacon.head = head;
     }
@@ -55,7 +56,7 @@ fn a_beacon_node_a_moment_behind_is_queried_again_until_it_agrees() {
     let (dead, behind) = (leader(duty, 2, 4), leader(duty, 3, 4));
     world.crash(dead);
     world.nodes[behind].beacon.fork = 1;
-    world.run_until(world.at(9, 4_500));
+    world.run_until(world.at(9, 3_500));
     assert_eq!(world.refused(behind, duty), [Reason::CheckpointsDiffer]);
     world.nodes[behind].beacon.fork = 0;
     world.run_until_slot(11);
@@ -65,7 +66,7 @@ fn a_beacon_node_a_moment_behind_is_queried_again_until_it_agrees() {
 
 #[test]
 fn a_beacon_node_that_fails_is_retried_with_backoff() {
-    let mut world = World::new(Settings::default());
+    let mut world = World::new(Settings { forks: eth::LocalForks::FULU, ..Settings::default() });
     world.run_until_slot(1);
     world.nodes[0].beacon.is_up = false;
     world.run_until_slot(17);
@@ -129,6 +130,8 @@ fn a_beacon_node_without_the_parent_waits_for_it() {
     world.run_until(world.at(8, 700));
     assert_eq!(world.refused(late, duty), [Reason::ParentUnknown]);
     world.nodes[late].beacon.knows_parents = true;
+    world.run_until(world.at(8, 2_000));
+    world.nodes[late].beacon.head = 0;
     world.run_until_slot(9);
     assert_eq!(world.decided_in(late, duty), Some(1), "the block came, and with it the vote");
     world.assert_nothing_missed(8..9);
@@ -228,12 +231,13 @@ fn proposers_are_resolved_again_when_another_block_decides_them() {
         let again = node.resolves.iter().filter(|(at, epoch)| *epoch == Epoch(1) && *at > world.at(9, 0));
         assert_eq!(again.count(), 1);
     }
-    world.assert_nothing_missed(10..16);
+    world.assert_no_vote_missed(10..16);
 }
 
 #[test]
 fn duties_that_come_late_are_begun_when_they_come() {
-    let mut world = World::new(Settings { propose_every: 0, ..Settings::default() });
+    let mut world =
+        World::new(Settings { forks: eth::LocalForks::FULU, propose_every: 0, ..Settings::default() });
     world.run_until_slot(5);
     world.nodes.iter_mut().for_each(|node| node.beacon.is_up = false);
     world.run_until(world.at(11, 3_000));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use duty::chain::block_to_propose;
 use duty::{Content, DutyFault, EngineEvent, Output, PeerMessage, To};
-use eth::{Fork, Proposal, Root, SignatureBytes, Slot};
+use eth::{Fork, LocalForks, Proposal, Root, SignatureBytes, Slot};
 use qbft::PeerIndex;
 use sim::world::beacon::{Builds, value};
 use sim::world::chain::{FEE_RECIPIENT, block_root};
@@ -23,10 +23,15 @@ fn requests_and_copies(world: &World) -> (usize, usize) {
     )
 }
 
+/// From Gloas on, every node has the whole block.
+fn at_fulu(nodes: usize) -> Settings {
+    Settings { forks: LocalForks::FULU, ..homes(nodes) }
+}
+
 #[test]
 fn a_block_with_21_blobs_that_a_beacon_node_keeps_is_published_by_a_peer_before_attestations_are_due() {
     for nodes in [4, 7] {
-        let (mut world, builder) = (running(homes(nodes), 0), leader(proposing(2), 1, nodes));
+        let (mut world, builder) = (running(at_fulu(nodes), 0), leader(proposing(2), 1, nodes));
         let beacon = &mut world.nodes[builder].beacon;
         (beacon.keeps_blocks, beacon.builds) = (true, Builds::Blobs(21));
         world.run_until(world.at(2, 1_900));
@@ -41,7 +46,7 @@ fn a_block_with_21_blobs_that_a_beacon_node_keeps_is_published_by_a_peer_before_
 
 #[test]
 fn a_block_is_published_although_the_beacon_node_that_built_it_has_died() {
-    let (mut world, builder) = (running(homes(4), 0), leader(proposing(2), 1, 4));
+    let (mut world, builder) = (running(at_fulu(4), 0), leader(proposing(2), 1, 4));
     while !world.nodes[builder].votes.contains(&(proposing(2), qbft::Kind::PrePrepare)) {
         world.run_until(world.now.plus_ms(10));
     }
@@ -52,8 +57,8 @@ fn a_block_is_published_although_the_beacon_node_that_built_it_has_died() {
 
 #[test]
 fn blocks_that_appear_and_those_of_gloas_are_never_requested() {
-    for gloas_from in [None, Some(0)] {
-        let mut world = running(Settings { gloas_from, ..homes(4) }, 0);
+    for forks in [LocalForks::FULU, LocalForks::LATEST] {
+        let mut world = running(Settings { forks, ..homes(4) }, 0);
         world.run_until_slot(6);
         assert_eq!(requests_and_copies(&world), (0, 0));
     }
@@ -141,7 +146,7 @@ fn only_the_requested_block_is_published_and_only_once() {
 
 #[test]
 fn a_node_whose_beacon_node_is_behind_does_not_request_the_block() {
-    let (mut world, builder) = (running(homes(4), 0), leader(proposing(6), 1, 4));
+    let (mut world, builder) = (running(at_fulu(4), 0), leader(proposing(6), 1, 4));
     world.nodes[builder].beacon.keeps_blocks = true;
     let stalled = (builder + 2) % 4;
     world.nodes[stalled].beacon.stalled_at = Some(Slot(1));

@@ -2,7 +2,7 @@
 //! are tolerated.
 
 use duty::{Duty, EngineEvent, Output, Reason};
-use eth::{Proposal, Slot};
+use eth::{LocalForks, Proposal, Slot};
 use qbft::Kind;
 use sim::world::beacon::{Beacon, Builds, PAYLOAD_GWEI, SeenBlock, value};
 use sim::world::chain::{FEE_RECIPIENT, block_root};
@@ -15,8 +15,8 @@ use crate::node::{Node, said};
 const SLOT: u64 = 4;
 
 fn world(nodes: usize, is_gloas: bool, takes_builders: bool) -> World {
-    let gloas_from = is_gloas.then_some(0);
-    let settings = Settings { nodes, gloas_from, takes_builders, sync_members: 0, ..Settings::default() };
+    let forks = if is_gloas { LocalForks::LATEST } else { LocalForks::FULU };
+    let settings = Settings { nodes, forks, takes_builders, sync_members: 0, ..Settings::default() };
     let mut world = World::new(settings);
     world.run_until_slot(SLOT);
     world
@@ -117,8 +117,7 @@ fn rounds_that_a_node_passes_alone_are_no_turns_of_their_leaders() {
 fn a_bid_below_the_minimum_is_refused_also_where_it_beats_the_own_payload() {
     let bid = 2 * PAYLOAD_GWEI;
     for (min_bid_gwei, expected) in [(bid, Some(bid)), (bid + 1, None)] {
-        let settings =
-            Settings { gloas_from: Some(0), takes_builders: true, min_bid_gwei, ..Settings::default() };
+        let settings = Settings { takes_builders: true, min_bid_gwei, ..Settings::default() };
         let mut world = World::new(settings);
         world.nodes[leader(proposing(SLOT), 1, 4)].beacon.builds = Builds::Bid(bid);
         assert_eq!(published_by(&mut world, AFTER_ONE_ROUND_MS).expect("a block").bid_gwei(), expected);

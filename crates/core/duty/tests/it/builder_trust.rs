@@ -11,12 +11,8 @@ const STRANGER: u8 = 2;
 
 /// A world in which all nodes trust the builder [`LISTED`] with so much. No node has `--builder-api`.
 fn world(trusted_gwei: u64) -> World {
-    let mut world = World::new(Settings {
-        rules: ConsensusRules::FAST,
-        gloas_from: Some(0),
-        sync_members: 0,
-        ..Settings::default()
-    });
+    let mut world =
+        World::new(Settings { rules: ConsensusRules::FAST, sync_members: 0, ..Settings::default() });
     world.run_until_slot(SLOT - 1);
     for node in 0..4 {
         world.trust_builder(node, LISTED, trusted_gwei);

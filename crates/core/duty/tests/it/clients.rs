@@ -9,7 +9,8 @@ use sim::world::{Settings, World, attesting, proposing};
 /// What became of what the client handed in; of the head it may think what it likes.
 fn results(world: &World, node: usize) -> Vec<Result<(), Reason>> {
     let received = world.nodes[node].received.iter();
-    let agreed = received.filter(|(what, _)| !matches!(what, ClientAction::SyncMessages(_)));
+    let agreed = received
+        .filter(|(what, _)| !matches!(what, ClientAction::SyncMessages(_) | ClientAction::Preferences(_)));
     agreed.flat_map(|(_, items)| items.clone()).collect()
 }
 
@@ -40,7 +41,8 @@ fn a_client_with_anothers_share_is_refused_and_nothing_leaves() {
 
 #[test]
 fn a_late_client_is_still_accepted() {
-    let settings = Settings { propose_every: 0, sync_members: 0, ..Settings::default() };
+    let settings =
+        Settings { forks: eth::LocalForks::FULU, propose_every: 0, sync_members: 0, ..Settings::default() };
     let mut world = World::new(settings);
     world.nodes[1].client = Client::Absent;
     world.nodes[2].client = Client::Late(15_000);
@@ -159,7 +161,12 @@ fn signatures_for_slots_that_are_over_or_to_come_are_refused() {
 
 #[test]
 fn clients_that_knew_nothing_of_a_duty_are_notified_when_it_turns_out_to_be_nobodys() {
-    let mut world = World::new(Settings { validators: 4, propose_every: 0, ..Settings::default() });
+    let mut world = World::new(Settings {
+        forks: eth::LocalForks::FULU,
+        validators: 4,
+        propose_every: 0,
+        ..Settings::default()
+    });
     world.run_until_slot(5);
     world.nodes[0].beacon.is_up = false;
     world.run_until(world.at(8, 1_000));

@@ -2,7 +2,7 @@
 //! not be, every node reports it as missed.
 
 use duty::{DutyKind, EngineEvent};
-use eth::Fork;
+use eth::{Fork, LocalForks};
 use qbft::Kind;
 use sim::world::beacon::{Beacon, SeenBlock};
 use sim::world::{Settings, World};
@@ -68,9 +68,9 @@ const SLOTS: std::ops::Range<u64> = 1..5;
 
 fn check(disagreement: &Disagreement, is_gloas: bool, sides: [usize; 4]) {
     let what = format!("{}, Gloas: {is_gloas}, sides {sides:?}", disagreement.name);
-    let gloas_from = is_gloas.then_some(0);
+    let forks = if is_gloas { LocalForks::LATEST } else { LocalForks::FULU };
     let mut world =
-        World::new(Settings { propose_every: 1, committee_length: 31, gloas_from, ..Settings::default() });
+        World::new(Settings { propose_every: 1, committee_length: 31, forks, ..Settings::default() });
     (0..4).for_each(|node| disagreement.sides[sides[node]](&mut world.nodes[node].beacon));
     // A duty is reported in the slot after its end. Votes and their aggregates are over only after an epoch.
     let slots = if disagreement.may_miss.contains(&DutyKind::Attester) { 8 } else { 1 };
@@ -122,7 +122,7 @@ fn every_kind_of_duty_ends_while_beacon_nodes_keep_disagreeing() {
 #[test]
 fn votes_on_a_payload_that_never_comes_are_published_within_their_slot() {
     for dead in [None, Some(1)] {
-        let mut world = World::new(Settings { gloas_from: Some(0), ..Settings::default() });
+        let mut world = World::new(Settings::default());
         world.nodes.iter_mut().for_each(|node| node.beacon.seen = SeenBlock::Empty);
         dead.into_iter().for_each(|node| world.crash(node));
         for slot in SLOTS {

@@ -288,7 +288,7 @@ fn a_cluster_takes_over_from_the_previous_client_and_checks_only_once() {
 fn the_clusters_own_messages_do_not_prolong_the_check_and_no_client_is_blamed_for_them() {
     use DutyKind::{Aggregator, PayloadAttestation, SyncContribution, SyncMessage};
     let split_keys = Some(SplitKeys { quiet_epochs: 2, other_client_until: None });
-    let mut world = World::new(Settings { split_keys, gloas_from: Some(0), ..Settings::default() });
+    let mut world = World::new(Settings { split_keys, ..Settings::default() });
     world.run_until_slot(36);
     let is_published =
         |slot, kind| !world.checks.published_assignments(Duty::new(Slot(slot), kind)).is_empty();

@@ -6,7 +6,7 @@ use duty::chain::block_to_propose;
 use duty::{
     Content, Duty, DutyKind, EngineEvent, FetchInfo, Input, Output, Publication, Reason, Signed, Value,
 };
-use eth::{Address, Epoch, Fork, Slot};
+use eth::{Address, Epoch, Fork, LocalForks, Slot};
 use qbft::Kind;
 use sim::world::beacon::value;
 use sim::world::chain::{FEE_RECIPIENT, block_root};
@@ -81,7 +81,7 @@ pub(crate) fn reports(world: &World, duty: Duty) -> Vec<Option<Reason>> {
 
 #[test]
 fn only_the_builder_publishes_and_no_node_reports_a_missed_block() {
-    let mut world = running(homes(4), 0);
+    let mut world = running(Settings { forks: LocalForks::FULU, ..homes(4) }, 0);
     world.run_until_slot(4);
     let publishers =
         (0..4).filter(|node| world.nodes[*node].blocks.iter().any(|block| block.slot() == Slot(2)));
@@ -98,9 +98,8 @@ fn crash_after_commit(world: &mut World, builder: usize) {
 
 #[test]
 fn a_builder_that_fails_after_its_commit_is_given_as_the_reason() {
-    for (gloas_from, kind) in [(None, DutyKind::Proposer), (Some(0), DutyKind::Payload)] {
-        let (mut world, builder) =
-            (running(Settings { gloas_from, ..homes(4) }, 0), leader(proposing(2), 1, 4));
+    for (forks, kind) in [(LocalForks::FULU, DutyKind::Proposer), (LocalForks::LATEST, DutyKind::Payload)] {
+        let (mut world, builder) = (running(Settings { forks, ..homes(4) }, 0), leader(proposing(2), 1, 4));
         crash_after_commit(&mut world, builder);
         world.run_until_slot(5);
         assert_eq!(reports(&world, of_kind(2, kind)), [Some(Reason::LeaderDidNotPublish); 3], "{kind:?}");
@@ -110,10 +109,10 @@ fn a_builder_that_fails_after_its_commit_is_given_as_the_reason() {
 #[test]
 #[ignore = "takes over five seconds"]
 fn a_builder_that_is_stopped_at_any_moment_loses_neither_its_block_nor_its_payload() {
-    for (gloas_from, kind) in [(None, DutyKind::Proposer), (Some(0), DutyKind::Payload)] {
+    for (forks, kind) in [(LocalForks::FULU, DutyKind::Proposer), (LocalForks::LATEST, DutyKind::Payload)] {
         for ms in (-200..1_200).step_by(100) {
             let (mut world, builder) =
-                (running(Settings { gloas_from, ..homes(4) }, 0), leader(proposing(2), 1, 4));
+                (running(Settings { forks, ..homes(4) }, 0), leader(proposing(2), 1, 4));
             world.run_until(world.at(2, ms));
             world.stop(builder);
             assert!(
@@ -137,7 +136,8 @@ fn a_node_that_is_stopped_stays_at_most_four_seconds_for_a_block() {
 
 #[test]
 fn a_node_whose_beacon_node_lacks_the_block_that_its_peers_have_does_not_blame_the_builder() {
-    let (mut world, builder) = (running(homes(4), 0), leader(proposing(2), 1, 4));
+    let (mut world, builder) =
+        (running(Settings { forks: LocalForks::FULU, ..homes(4) }, 0), leader(proposing(2), 1, 4));
     let stalled = (builder + 2) % 4;
     world.nodes[stalled].beacon.stalled_at = Some(Slot(1));
     // No node learns of a publication, while the other beacon nodes get a block of the slot.
@@ -182,8 +182,8 @@ fn a_node_with_the_duties_of_a_stalled_beacon_node_does_not_blame_the_leader() {
 }
 
 /// A cluster up to slot 30, in which the beacon node of node 0 has stalled and names the wrong validators.
-fn with_wrong_duties(gloas_from: Option<u64>, behind_ms: i64) -> World {
-    let mut world = running(Settings { gloas_from, ..homes(4) }, 0);
+fn with_wrong_duties(forks: LocalForks, behind_ms: i64) -> World {
+    let mut world = running(Settings { forks, ..homes(4) }, 0);
     let node = &mut world.nodes[0];
     (node.beacon.stalled_at, node.beacon.shuffling) = (Some(Slot(1)), Some(1));
     node.clock.ahead_ns = -behind_ms * 1_000_000;
@@ -195,8 +195,8 @@ fn with_wrong_duties(gloas_from: Option<u64>, behind_ms: i64) -> World {
 #[ignore = "takes over five seconds"]
 fn a_block_is_expected_once_and_reported_for_its_true_proposer() {
     // A node whose clock is behind has all that its peers sent when it begins the proposal.
-    for (gloas_from, behind_ms) in [(None, 0), (Some(0), 0), (None, 3_000)] {
-        let (world, duty) = (with_wrong_duties(gloas_from, behind_ms), proposing(26));
+    for (forks, behind_ms) in [(LocalForks::FULU, 0), (LocalForks::LATEST, 0), (LocalForks::FULU, 3_000)] {
+        let (world, duty) = (with_wrong_duties(forks, behind_ms), proposing(26));
         let proposer = world.chain.proposer(duty.slot).expect("one proposes in every slot").key;
         let (mut expected, mut outcomes) = (0, Vec::new());
         for (_, event) in &world.nodes[0].events {
@@ -215,7 +215,7 @@ fn a_block_is_expected_once_and_reported_for_its_true_proposer() {
 
 #[test]
 fn what_only_a_stalled_beacon_node_has_given_to_a_validator_is_neither_done_nor_the_fault_of_peers() {
-    let world = with_wrong_duties(Some(0), 0);
+    let world = with_wrong_duties(LocalForks::LATEST, 0);
     for kind in [DutyKind::ProposerPreferences, DutyKind::PayloadAttestation] {
         let missed = world.nodes[0].events.iter().filter_map(|(_, event)| match event {
             EngineEvent::Over(report) if report.duty.kind == kind && report.duty.slot >= Slot(16) => {
@@ -229,9 +229,10 @@ fn what_only_a_stalled_beacon_node_has_given_to_a_validator_is_neither_done_nor_
 
 #[test]
 fn a_blinded_block_with_another_fee_recipient_is_refused_also_where_builders_are_taken() {
-    for (takes_builders, gloas_from) in [(false, None), (true, None), (true, Some(0))] {
-        let (mut world, duty) =
-            (running(Settings { takes_builders, gloas_from, ..homes(4) }, 0), proposing(2));
+    for (takes_builders, forks) in
+        [(false, LocalForks::FULU), (true, LocalForks::FULU), (true, LocalForks::LATEST)]
+    {
+        let (mut world, duty) = (running(Settings { takes_builders, forks, ..homes(4) }, 0), proposing(2));
         let [first, second, third] = [1, 2, 3].map(|round| leader(duty, round, 4));
         world.nodes[first].lie = Some(Lie::WrongFeeRecipient);
         world.nodes[second].beacon.fee_recipient = Address([0xbb; 20]);
@@ -245,7 +246,7 @@ fn a_blinded_block_with_another_fee_recipient_is_refused_also_where_builders_are
 /// The peers' clients may want the envelope before they sign the block.
 #[test]
 fn the_envelope_leaves_even_if_no_client_signs_the_block() {
-    let mut world = running(Settings { gloas_from: Some(0), ..homes(4) }, 0);
+    let mut world = running(homes(4), 0);
     world.nodes.iter_mut().for_each(|node| node.client = sim::world::client::Client::SignsSomethingElse);
     world.run_until_slot(5);
     let payload = Duty::new(eth::Slot(2), duty::DutyKind::Payload);

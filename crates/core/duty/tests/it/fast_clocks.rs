@@ -88,7 +88,7 @@ fn a_fast_node_does_not_help_a_leader_with_a_tiny_bid_to_the_fees() {
     for lead_ms in [400, 1_000, 2_000] {
         let mut ahead_ms = [0; 4];
         ahead_ms[fast] = lead_ms;
-        let mut world = with_clocks(Settings { gloas_from: Some(0), ..homes(4) }, ahead_ms);
+        let mut world = with_clocks(homes(4), ahead_ms);
         world.run_until(world.at(slot - 1, 9_000));
 
         // The honest beacon nodes wait a second for builders.

@@ -11,7 +11,7 @@ const DUTY: Duty = Duty::new(Slot(2), DutyKind::SyncMessage);
 
 /// When a beacon node gets the block: in time, a second after the messages are due, or when they are of no more use.
 const EARLY: i64 = 1_000;
-const LATE: i64 = 5_000;
+const LATE: i64 = 4_000;
 const NEVER: i64 = 11_000;
 
 /// A world of four after a slot in which the running nodes' beacon nodes got the block at these times.

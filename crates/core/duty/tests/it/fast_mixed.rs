@@ -1,7 +1,7 @@
 //! Clusters of old and new nodes, and nodes that change their release.
 
 use duty::{ClusterProtocol, ConsensusRules, EngineEvent, PeerMessage};
-use eth::Slot;
+use eth::{LocalForks, Slot};
 use qbft::PeerIndex;
 use sim::world::beacon::Builds;
 use sim::world::{Settings, World, leader, proposing};
@@ -20,10 +20,9 @@ fn quick(change: impl FnOnce(&mut Settings)) -> Settings {
 fn a_rolling_upgrade_and_downgrade_miss_no_duty() {
     let moments = [0, 100, 200, 280, 360, 2_100, 2_200, 4_000, 8_050, 10_500, 11_900];
     for (turn, at_ms) in moments.into_iter().enumerate() {
-        let gloas_from = turn.is_multiple_of(2).then_some(0);
-        let mut world = World::new(quick(|settings| {
-            (settings.old_nodes, settings.gloas_from) = (vec![0, 1, 2, 3], gloas_from)
-        }));
+        let forks = if turn.is_multiple_of(2) { LocalForks::LATEST } else { LocalForks::FULU };
+        let mut world =
+            World::new(quick(|settings| (settings.old_nodes, settings.forks) = (vec![0, 1, 2, 3], forks)));
         for step in 0..8 {
             world.run_until(world.at(1 + 2 * step, at_ms));
             // The first downgrade, in slot 9, is not of the node that holds the payload.

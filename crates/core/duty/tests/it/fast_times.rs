@@ -1,7 +1,7 @@
 //! How long duties take under the fast protocol, and how many bytes. The time is simulated, so the bounds are exact.
 
 use duty::{ClientQuery, ConsensusRules, Duty, DutyKind, EngineEvent, SkipCause};
-use eth::Slot;
+use eth::{LocalForks, Slot};
 use sim::world::beacon::Builds;
 use sim::world::client::ClientAction;
 use sim::world::lies::Lie;
@@ -62,19 +62,19 @@ fn block_ms(world: &World, duty: Duty) -> i64 {
 #[test]
 #[ignore = "takes over five seconds"]
 fn a_block_with_21_blobs_takes_two_round_trips_whoever_leads() {
-    for ((nodes, dead), gloas_from) in
-        CLUSTERS.into_iter().flat_map(|cluster| [(cluster, None), (cluster, Some(0))])
+    for ((nodes, dead), forks) in
+        CLUSTERS.into_iter().flat_map(|cluster| [(cluster, LocalForks::FULU), (cluster, LocalForks::LATEST)])
     {
-        let mut world = building(Settings { gloas_from, ..homes(nodes) }, dead, Builds::Blobs(21));
+        let mut world = building(Settings { forks, ..homes(nodes) }, dead, Builds::Blobs(21));
         let slots = 2..2 + nodes as u64;
         world.run_until(world.at(slots.end - 1, 6_000));
         for slot in slots {
             let took_ms = block_ms(&world, proposing(slot));
-            let context = format!("slot {slot}, {dead} of {nodes} dead, Gloas from {gloas_from:?}");
+            let context = format!("slot {slot}, {dead} of {nodes} dead, {forks}");
             assert!(took_ms <= 2 * ROUND_TRIP_MS + HANDLING_MS + UPLOAD_MS, "{took_ms} ms in {context}");
             assert_eq!(
                 world.is_on_chain(of_kind(slot, DutyKind::Payload)),
-                gloas_from.is_some(),
+                forks != LocalForks::FULU,
                 "{context}"
             );
         }

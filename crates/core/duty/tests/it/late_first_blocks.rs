@@ -33,7 +33,7 @@ fn a_split_ends_in_a_vote_for_the_late_block_whoever_leads_and_whoever_keeps_its
                 dead,
             );
             for (number, node) in world.nodes.iter_mut().enumerate() {
-                let block_ms = if late >> number & 1 == 1 { 4_400 } else { 3_700 };
+                let block_ms = if late >> number & 1 == 1 { 3_400 } else { 2_700 };
                 node.beacons_mut()
                     .for_each(|beacon| (beacon.block_ms, beacon.caches) = (Some(block_ms), true));
             }
@@ -144,8 +144,13 @@ fn the_previous_target_is_prepared_only_after_a_quorum_and_only_if_it_was_the_ow
 
 #[test]
 fn the_previous_target_is_proposed_after_half_a_slot_if_no_node_has_a_better_one() {
-    let settings =
-        Settings { rules: ConsensusRules::CHARON, propose_every: 0, uplink_mbit: None, ..homes(4) };
+    let settings = Settings {
+        forks: eth::LocalForks::FULU,
+        rules: ConsensusRules::CHARON,
+        propose_every: 0,
+        uplink_mbit: None,
+        ..homes(4)
+    };
     let mut world = running(settings, 1);
     world.nodes.iter_mut().for_each(|node| (node.beacon.block_ms, node.beacon.caches) = (Some(4_400), true));
     world.run_until_slot(FIRST + 1);

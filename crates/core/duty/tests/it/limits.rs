@@ -30,7 +30,8 @@ fn most(a: Holdings, b: Holdings) -> Holdings {
 #[test]
 fn memory_is_bounded_by_duties_alive() {
     // Everybody aggregates, so that every epoch is like the other.
-    let mut world = World::new(Settings { committee_length: 31, ..Settings::default() });
+    let mut world =
+        World::new(Settings { forks: eth::LocalForks::FULU, committee_length: 31, ..Settings::default() });
     let mut by_epoch = Vec::new();
     for epoch in 0..7 {
         let mut peak = Holdings::default();

@@ -12,7 +12,7 @@ const ATTESTATIONS_DUE_MS: i64 = 3_000;
 const OWN_PAYLOAD: Builds = Builds::Payload(Some(1));
 
 fn with_builders(nodes: usize) -> Settings {
-    Settings { gloas_from: Some(0), takes_builders: true, ..homes(nodes) }
+    Settings { takes_builders: true, ..homes(nodes) }
 }
 
 /// Runs the slot, in which the leader of each round has the given block. Returns the bid of the published block and its time in the slot.

@@ -8,13 +8,8 @@ use sim::world::{Settings, World, leader, proposing};
 const SLOT: u64 = 4;
 
 fn world(nodes: usize, lacking_rounds: &[u64]) -> World {
-    let mut world = World::new(Settings {
-        nodes,
-        rules: ConsensusRules::FAST,
-        gloas_from: Some(0),
-        sync_members: 0,
-        ..Settings::default()
-    });
+    let mut world =
+        World::new(Settings { nodes, rules: ConsensusRules::FAST, sync_members: 0, ..Settings::default() });
     world.run_until_slot(SLOT - 1);
     for round in lacking_rounds {
         let node = node_of(*round, nodes);

@@ -214,7 +214,7 @@ fn a_share_signs_for_one_proposer_only() {
 
 #[test]
 fn the_block_that_was_decided_is_published_not_a_peers_copy() {
-    let mut world = World::new(Settings::default());
+    let mut world = World::new(Settings { forks: eth::LocalForks::FULU, ..Settings::default() });
     world.nodes[2].client = Client::Absent;
     world.nodes[0].client = Client::SignsSomethingElse;
     world.checks.liars.insert(0);

@@ -38,7 +38,9 @@ fn one_dead_node_too_many_signs_nothing() {
     world.crash(1);
     world.crash(2);
     world.run_until_slot(8);
-    for (duty, key) in world.expected(2..6) {
+    // Preferences were signed before the crashes.
+    let expected = world.expected(2..6).into_iter();
+    for (duty, key) in expected.filter(|(duty, _)| duty.kind != duty::DutyKind::ProposerPreferences) {
         assert!(!world.checks.is_published(duty, key), "two of four nodes completed {duty}");
     }
     world.assert_nobody_waits();

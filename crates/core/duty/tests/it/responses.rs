@@ -54,7 +54,7 @@ fn a_fallback_with_the_announced_head_is_preferred_to_a_beacon_node_with_another
     for (has_fallback, head) in [(false, 2), (true, 3)] {
         let roles = &[Role::Main, Role::Fallback][..=usize::from(has_fallback)];
         let beacon_nodes = vec![BeaconSetup::of(roles); 4];
-        let mut world = World::new(Settings { gloas_from: Some(0), beacon_nodes, ..Settings::default() });
+        let mut world = World::new(Settings { beacon_nodes, ..Settings::default() });
         world.nodes.iter_mut().for_each(|node| node.beacon.seen = SeenBlock::Missing);
         world.run_until_slot(4);
         let (_, set) = world.nodes[0]

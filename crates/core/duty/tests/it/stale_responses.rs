@@ -56,7 +56,7 @@ fn attestation_data_that_lags_its_event_costs_no_head_reward() {
     for roles in [ONE, THREE] {
         // Slot 8 begins an epoch, so its old data has another target too.
         for slot in [5, 8] {
-            for lag_ms in [300, 1_200, 2_950] {
+            for lag_ms in [300, 1_200, 1_950] {
                 let world = with_lag(roles, slot, lag_ms);
                 assert_right_votes(&world, slot..slot + 1, &format!("{roles:?}, {lag_ms} ms"));
                 assert_eq!(conditions(&world, 0), []);
@@ -69,7 +69,7 @@ fn attestation_data_that_lags_its_event_costs_no_head_reward() {
 fn data_that_stays_old_is_voted_for_when_it_is_due_after_few_requests() {
     let world = with_lag(ONE, 5, 9_000);
     assert_eq!(world.vote_in(5).map(|vote| vote.beacon_block_root), Some(block_root(Slot(4), 0)));
-    assert!((3_999..4_200).contains(&decided_ms(&world, 5)));
+    assert!((3_000..3_200).contains(&decided_ms(&world, 5)));
     assert!(requests(&world, 5) <= 6, "{}", requests(&world, 5));
 }
 
@@ -81,7 +81,7 @@ fn old_data_is_voted_for_if_all_further_requests_fail() {
     world.run_until_slot(6);
 
     assert!(requests(&world, 5) > 1);
-    assert!((3_999..4_600).contains(&decided_ms(&world, 5)));
+    assert!((3_000..3_600).contains(&decided_ms(&world, 5)));
 }
 
 #[test]

@@ -182,7 +182,7 @@ fn plural_contributions_are_for_clusters_that_read_them() {
 fn assignments_with_one_contribution_proposed_each(has_older_charon: bool) -> BTreeSet<Assignment> {
     let duty = contributing(9);
     let mut world = World::new(Settings { sync_members: 6, ..Settings::default() });
-    world.run_until(world.at(9, 7_000));
+    world.run_until(world.at(9, 5_000));
 
     // A node that knows of an older Charon peer proposes only each validator's last subcommittee.
     let first_leader = leader(duty, 1, 4);
@@ -288,7 +288,7 @@ fn a_leader_that_lies_about_contributions_costs_a_round_never_a_duty() {
         let mut world = World::new(Settings { propose_every: 0, ..Settings::default() });
         let liar = leader(duty, 1, 4);
         world.checks.liars.insert(liar);
-        world.run_until(world.at(9, 7_000));
+        world.run_until(world.at(9, 5_000));
         world.nodes[liar].lie = Some(lie);
         world.run_until_slot(11);
         world.assert_nothing_missed(9..10);

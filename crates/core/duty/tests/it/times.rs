@@ -5,8 +5,8 @@ use eth::{Epoch, Slot};
 
 use sim::world::{Settings, World, attesting, leader, proposing};
 
-/// When the attestation of a slot is due: a third of the slot, in whole basis points.
-const DUE_MS: i64 = 3_999;
+/// When the attestation of a slot is due: a quarter of the slot.
+const DUE_MS: i64 = 3_000;
 
 fn is_start(duty: Duty) -> impl Fn(&EngineEvent) -> bool {
     move |event| *event == EngineEvent::Started(duty)
@@ -67,7 +67,8 @@ fn rounds_stay_anchored_at_the_due_time() {
 
 #[test]
 fn registrations_with_builders_are_sent_once_an_epoch_and_after_a_start() {
-    let mut world = World::new(Settings { takes_builders: true, ..Settings::default() });
+    let mut world =
+        World::new(Settings { forks: eth::LocalForks::FULU, takes_builders: true, ..Settings::default() });
     world.run_until_slot(12);
     world.crash(1);
     world.run_until(world.at(12, 500));
@@ -95,7 +96,7 @@ fn aggregation_starts_when_it_is_due_whatever_the_head_does() {
         world.run_until_slot(11);
         for kind in [DutyKind::Aggregator, DutyKind::SyncContribution] {
             let duty = Duty::new(Slot(10), kind);
-            assert_eq!(world.when(0, is_start(duty)), Some(world.at(10, 8_000)), "{kind}");
+            assert_eq!(world.when(0, is_start(duty)), Some(world.at(10, 6_000)), "{kind}");
         }
     }
 }
@@ -105,7 +106,7 @@ fn before_genesis_nothing_begins() {
     let mut world = World::new(Settings::default());
     world.run_until_slot(0);
     assert!(world.nodes.iter().all(|node| node.fetches.is_empty()));
-    assert!(world.nodes.iter().all(|node| node.resolves.len() == 1));
+    assert!(world.nodes.iter().all(|node| node.resolves.len() == 2));
     world.run_until_slot(2);
     world.assert_nothing_missed(0..1);
 }

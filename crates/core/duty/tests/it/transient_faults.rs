@@ -1,7 +1,7 @@
 //! Tests that with one of four nodes down, a single transient fault in another node's beacon node costs no duty and no head reward.
 
 use duty::ConsensusRules;
-use eth::Slot;
+use eth::{LocalForks, Slot};
 use sim::world::beacon::{Beacon, BeaconRequest, TransientFault};
 use sim::world::chain::block_root;
 use sim::world::{Settings, World, leader, proposing};
@@ -36,7 +36,7 @@ fn losses(
 ) -> Option<Vec<String>> {
     let mut world = World::new(Settings {
         rules: ConsensusRules::FAST,
-        gloas_from: if is_gloas { Some(0) } else { None },
+        forks: if is_gloas { LocalForks::LATEST } else { LocalForks::FULU },
         committee_length: 8,
         // Checkpoints are requested by themselves only in a slot without attesters, and headers only of blocks without events.
         validators: if request == BeaconRequest::Checkpoints { 3 } else { 8 },

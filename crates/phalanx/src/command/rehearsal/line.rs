@@ -54,7 +54,7 @@ pub(super) enum Line {
     WaitFor(Stage),
     Wait(u8),
     Relays,
-    /// Schedule the Gloas fork at the earliest epoch that leaves the nodes time to prepare.
+    /// Schedule the next fork at the earliest epoch that leaves the nodes time to prepare.
     Fork,
     Help,
     Quit,

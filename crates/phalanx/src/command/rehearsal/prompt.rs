@@ -12,6 +12,7 @@ use anyhow::{Context, bail, ensure};
 use diagnosis::NodeStatus;
 use diagnosis::validator_status::Stage;
 use error_help::Explanation;
+use eth::{LocalForks, ScheduledFork};
 use mockchain::Verdict;
 
 use super::line::Line;
@@ -34,14 +35,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const WARM_UP: Duration = Duration::from_secs(20);
 
 /// Runs `phalanx rehearsal`: starts a local test chain and a four-node cluster, and executes the user's commands until the user quits.
-pub(super) fn run(pace: RehearsalPace) -> anyhow::Result<ExitCode> {
+pub(super) fn run(pace: RehearsalPace, forks: Option<LocalForks>) -> anyhow::Result<ExitCode> {
     keyboard::listen()?;
     terminal::say("Starting a local chain and a four-node cluster.")?;
     let (config, measured) = slots::chain_config((Ipv4Addr::LOCALHOST, 0).into(), pace);
     if let Some(measured) = measured {
         terminal::say(&measured.to_string())?;
     }
-    let scene = Scene::new(config.with_gloas_ahead())?;
+
+    let mut config = config.with_forks_ahead();
+    config.scenario.forks = forks.unwrap_or(config.scenario.forks);
+    config.scenario.builder = true;
+    let scene = Scene::new(config)?;
     let mut prompt = Prompt { scene, others: Others::default(), reported: Verdict::default() };
     if prompt.start_all()? {
         let reader = &prompt.scene.machines[0];
@@ -207,20 +212,21 @@ impl Prompt {
         self.wait(has_come).map(drop)
     }
 
-    /// Reschedules the local test chain's Gloas fork to an earlier epoch, and waits until that epoch begins.
+    /// Reschedules the local test chain's next fork to an earlier epoch, and waits until that epoch begins.
     fn fork(&mut self) -> anyhow::Result<()> {
         let chain = &self.scene.chain;
-        let epoch = chain.hasten_gloas();
+        let Some(ScheduledFork { fork, epoch, .. }) = chain.hasten_next_fork() else {
+            bail!(
+                Explanation::new("no further fork is scheduled")
+                    .help("To go through the forks again, `quit` and start a new rehearsal")
+            );
+        };
+
         let spec = chain.spec();
         let left_ns = spec.slot_start_ns(spec.first_slot(epoch)) - chain.now_ns();
-        ensure!(
-            left_ns > 0,
-            Explanation::new(format!("the Gloas fork already happened at epoch {epoch}"))
-                .help("To go through the fork again, `quit` and start a new rehearsal")
-        );
-        terminal::say(&text::fork_is_near(epoch, Duration::from_nanos(left_ns.unsigned_abs())))?;
+        terminal::say(&text::fork_is_near(fork, epoch, Duration::from_nanos(left_ns.max(0).unsigned_abs())))?;
         if self.wait(|verdict| Ok(verdict.epoch >= epoch.0))? {
-            terminal::say(text::fork_has_begun(&self.reported))?;
+            terminal::say(&text::fork_has_begun(fork, &self.reported))?;
         }
         Ok(())
     }

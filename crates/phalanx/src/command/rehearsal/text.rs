@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster::{shown_address, words};
 use devnet::pace::Pace;
 use diagnosis::validator_status::Stage;
-use eth::{Epoch, Spec};
+use eth::{Epoch, Fork, Spec};
 use mockchain::{Departure, Duty, EpochTally, FeeRecipient, Miss, Verdict};
 
 use super::scene::OWNER;
@@ -26,7 +26,7 @@ lose            delete your node and its data directory, but keep your backups
 slash N         slash the validator with index N
 wait [N|STAGE]  wait for N epochs (default 1), or for a stage such as active or withdrawn
 relays          list the three simulated MEV relays for `phalanx suggest builders`
-fork            bring tomorrow's Gloas fork forward and wait for it
+fork            bring the next fork forward and wait for it: Gloas, then Heze
 log [N]         show the end of a node's log
 help            show this list
 quit            stop all nodes and delete their files (same as Ctrl-C at this prompt)";
@@ -49,19 +49,25 @@ fn pace(spec: &Spec) -> String {
     format!("An epoch has {} and takes {length}.", words::count(spec.slots_per_epoch, "slot"))
 }
 
-pub(super) fn fork_is_near(epoch: Epoch, left: Duration) -> String {
+pub(super) fn fork_is_near(fork: Fork, epoch: Epoch, left: Duration) -> String {
     format!(
-        "The Gloas fork is now scheduled for epoch {epoch}, in {}. The nodes will restart automatically to pick up the new date.",
+        "The {} fork is now scheduled for epoch {epoch}, in {}. The nodes will restart automatically to pick up the new date.",
+        fork.title(),
         words::duration(left.as_secs())
     )
 }
 
-pub(super) fn fork_has_begun(verdict: &Verdict) -> &'static str {
+pub(super) fn fork_has_begun(fork: Fork, verdict: &Verdict) -> String {
+    let fork = fork.title();
     if verdict.stages.contains_key(Stage::Active.name()) {
-        "Gloas is active, and your cluster proposes every other block. Type `wait 4`, then `phalanx report` to see what the builders \
-         paid."
+        format!(
+            "{fork} is active, and your cluster proposes every other block. Type `wait 4`, then `phalanx report` to see what the builders \
+             paid."
+        )
     } else {
-        "Gloas is active. Your cluster will propose blocks once it has an active validator; see `phalanx validators`."
+        format!(
+            "{fork} is active. Your cluster will propose blocks once it has an active validator; see `phalanx validators`."
+        )
     }
 }
 

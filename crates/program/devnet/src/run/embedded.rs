@@ -116,7 +116,7 @@ impl Embedded {
                 one_subcommittee_from: options.one_subcommittee_from,
                 hides_sync_duties: options.no_sync_duties,
                 slots_per_epoch: options.slots_per_epoch,
-                fork: options.fork,
+                forks: options.forks,
                 ..Scenario::default()
             },
         };

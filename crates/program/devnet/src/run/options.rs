@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use eth::{Preset, Slot, ValidatorIndex};
-use mockchain::{Clients, LaterFork};
+use eth::{Fork, LocalForks, Preset, Slot, ValidatorIndex};
+use mockchain::Clients;
 use url::Url;
 
 use super::distance::Distance;
@@ -30,8 +30,8 @@ pub struct Options {
     pub preset: Preset,
     /// Overrides the preset's number of slots per epoch on the embedded chain.
     pub slots_per_epoch: Option<u64>,
-    /// A fork to schedule on the embedded chain after genesis.
-    pub fork: Option<LaterFork>,
+    /// The embedded chain's fork schedule.
+    pub forks: LocalForks,
     /// The programs to launch for particular nodes in place of the usual `phalanx` executable, such as Charon or another Phalanx build.
     ///
     /// A node whose program is not Phalanx always signs through a validator client, whatever the `signed_by` option says.
@@ -100,7 +100,7 @@ impl Options {
             pace_factor: 1,
             preset: Preset::Minimal,
             slots_per_epoch: None,
-            fork: None,
+            forks: LocalForks::LATEST,
             foreign: Vec::new(),
             distance: Distance::default(),
             clients: Vec::new(),
@@ -137,13 +137,8 @@ impl Options {
         match self.most_dead() {
             // Lines do not get faster with shorter slots, so only real slots show whether blocks are in time.
             _ if self.distance.is_given() => REAL_SLOT_MS,
-            0 => {
-                if self.fork.is_none() {
-                    2000
-                } else {
-                    3000
-                }
-            }
+            0 if self.reaches_gloas() => 3000,
+            0 => 2000,
             _ => self.shortest_slot_ms() + 600,
         }
     }
@@ -358,14 +353,14 @@ impl Options {
     }
 
     fn check_fork(&self) -> Result<(), Error> {
-        let Some(later) = self.fork else { return Ok(()) };
-        if self.beacon_node.is_some() {
+        if self.beacon_node.is_some() && self.forks != LocalForks::LATEST {
             return Err(Error::Options("a fork can only be scheduled on the embedded chain".to_owned()));
         }
         let slots = self.slots_per_epoch.unwrap_or(self.preset.slots_per_epoch());
-        let first = later.epoch.0.saturating_mul(slots);
+        let (fork, epoch) = self.forks.last();
+        let first = epoch.0.saturating_mul(slots);
         if first >= self.slots {
-            let (last, fork) = (self.slots, later.fork);
+            let last = self.slots;
             return Err(Error::Options(format!(
                 "{fork} starts at slot {first}, after the run ends at slot {last}"
             )));
@@ -386,7 +381,7 @@ impl Options {
     /// Returns the shortest slot duration, in milliseconds, at which duties still succeed during the scheduled node outages.
     ///
     /// Each consensus leader that is down costs one round timeout: one second, or 1.5 seconds for a block proposal. The sum of these
-    /// timeouts must fit into a third of a slot, or a quarter in Gloas, for two reasons:
+    /// timeouts must fit into a third of a slot, or a quarter from Gloas on, for two reasons:
     ///
     /// - A block must arrive within that time, or sync committee members sign different heads.
     /// - Aggregates and sync contributions have only that much time before the next block, and only that block can include them.
@@ -394,11 +389,15 @@ impl Options {
     /// Outages are ignored if the run simulates network delays (`distance`). Such a run is meant to find out whether duties succeed in
     /// time, so it must be allowed to fail.
     fn shortest_slot_ms(&self) -> u64 {
-        let parts = if self.fork.is_none() { 3 } else { 4 };
+        let parts = if self.reaches_gloas() { 4 } else { 3 };
         match self.most_dead() as u64 {
             dead @ 1.. if !self.distance.is_given() => parts * (1000 * dead + 800),
             _ => 500,
         }
+    }
+
+    fn reaches_gloas(&self) -> bool {
+        self.forks.last().0 >= Fork::Gloas
     }
 
     fn is_dead(&self, node: usize, slot: Slot) -> bool {
@@ -423,8 +422,7 @@ mod tests {
         for (nodes, dead) in [(4, 1), (7, 2), (10, 3), (13, 4)] {
             let kills = (0..dead).map(|node| (node, Slot(3 + node as u64))).collect();
             let run = Options { nodes, kills, ..options() };
-            let fork = Some("gloas@2".parse().expect("a fork"));
-            for run in [run.clone(), Options { fork, ..run }] {
+            for run in [run.clone(), Options { forks: LocalForks::FULU, ..run }] {
                 let slot_ms = run.good_slot_ms();
                 Options { slot_ms, ..run }.check().expect("the slots are long enough");
             }
@@ -451,8 +449,8 @@ mod tests {
         let elsewhere = Options { reorg: Some(Slot(8)), beacon_node, ..options() };
         assert!(refused(elsewhere).contains("on the embedded chain"));
         assert!(refused(Options { restarts: vec![(0, Slot(2))], ..options() }).contains("not stopped"));
-        let late = Some("gloas@5".parse().expect("a fork"));
-        assert!(refused(Options { fork: late, ..options() }).contains("after the run ends"));
+        let late = "gloas@2,heze@5".parse().expect("a schedule");
+        assert!(refused(Options { forks: late, ..options() }).contains("after the run ends"));
     }
 
     #[test]

@@ -126,7 +126,7 @@ mod tests {
     /// A slot of 12 s whose block is built after 300 ms, and whose attestation arrives after 4.2 s. Gloas begins with slot 8.
     /// The first beacon node of each node is half a second behind its second.
     fn timing(slot: u64, block_ms: Option<i64>, heads_ms: &[u32]) -> Timing {
-        let scenario = Scenario { fork: "gloas@1".parse().ok(), ..Scenario::default() };
+        let scenario = Scenario { forks: "gloas@1".parse().expect("a schedule"), ..Scenario::default() };
         let spec =
             ChainConfig { scenario, ..ChainConfig::interop(eth::Preset::Minimal, 12_000, 0, 1) }.spec();
         let block_ns = block_ms.map(|ms| (ms * MS, (ms + 10) * MS));

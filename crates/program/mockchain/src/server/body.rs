@@ -60,7 +60,7 @@ pub(super) fn version(headers: &HeaderMap) -> Result<Fork, ErrorReply> {
     let fork: Fork =
         name.parse().map_err(|why: eth::UnknownFork| ErrorReply::bad_request(why.to_string()))?;
     if fork < Fork::Fulu {
-        return Err(ErrorReply::bad_request(format!("this chain begins at fulu, not at {fork}")));
+        return Err(ErrorReply::bad_request(format!("this chain has never run {fork}")));
     }
     Ok(fork)
 }

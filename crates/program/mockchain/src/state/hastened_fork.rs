@@ -1,6 +1,6 @@
-//! Moves the Gloas fork to an earlier epoch when the operator requests it during a rehearsal (a practice run on the mock chain).
+//! Moves the next fork to an earlier epoch when the operator requests it during a rehearsal (a practice run on the mock chain).
 
-use eth::{Epoch, Fork, Slot};
+use eth::{Epoch, FAR_FUTURE_EPOCH, ScheduledFork, Slot};
 
 use super::ChainState;
 
@@ -8,18 +8,21 @@ use super::ChainState;
 const DETECTION_SLOTS: u64 = 6;
 
 impl ChainState {
-    /// Moves the Gloas fork to the earliest epoch that leaves the nodes enough time to prepare. Never postpones the fork. Returns the
-    /// fork's epoch.
-    pub(crate) fn hasten_gloas(&mut self, now_ns: i64) -> Epoch {
-        let detected_in = self.spec.epoch_of(Slot(self.slot_at(now_ns).0 + DETECTION_SLOTS));
+    /// Moves the next fork to the earliest epoch that leaves the nodes enough time to prepare, and returns it. Never postpones a fork.
+    pub(crate) fn hasten_next_fork(&mut self, now_ns: i64) -> Option<ScheduledFork> {
+        let slot = self.slot_at(now_ns);
+        let present = self.spec.epoch_of(slot);
+        let detected_in = self.spec.epoch_of(Slot(slot.0 + DETECTION_SLOTS));
         // Proposers announce their preferences in the whole epoch before the fork.
         let earliest = Epoch(detected_in.0 + 2);
-        let gloas = self.spec.forks.iter_mut().find(|scheduled| scheduled.fork == Fork::Gloas);
-        let gloas = gloas.expect("all known forks have a version");
-        if earliest < gloas.epoch {
-            gloas.epoch = earliest;
+
+        let is_ahead =
+            |scheduled: &&mut ScheduledFork| present < scheduled.epoch && scheduled.epoch != FAR_FUTURE_EPOCH;
+        let next = self.spec.forks.iter_mut().find(is_ahead)?;
+        if earliest < next.epoch {
+            next.epoch = earliest;
             self.schedule.favour_deposited_from(earliest);
         }
-        gloas.epoch
+        Some(*next)
     }
 }

@@ -6,7 +6,7 @@ use eth::{
 };
 use mockchain::Scenario;
 
-use crate::driver::Driver;
+use crate::driver::{Driver, fulu};
 
 /// A chain in slot 1 with two committees of four in a slot. All members have voted.
 async fn voted(scenario: Scenario) -> (Driver, AttestationData) {
@@ -26,7 +26,7 @@ async fn members(driver: &Driver, slot: u64, committee: u64) -> Vec<ValidatorInd
 
 #[tokio::test]
 async fn votes_are_gathered_by_committee() {
-    let (driver, data) = voted(Scenario::default()).await;
+    let (driver, data) = voted(fulu()).await;
     for committee in 0..2 {
         let aggregate = driver.aggregate(data, committee).await;
         let members = members(&driver, 1, committee).await;
@@ -41,7 +41,7 @@ async fn votes_are_gathered_by_committee() {
 
 #[tokio::test]
 async fn aggregates_come_and_go_in_ssz_too() {
-    let (driver, data) = voted(Scenario::default()).await;
+    let (driver, data) = voted(fulu()).await;
     let path = format!(
         "eth/v2/validator/aggregate_attestation?attestation_data_root={}&slot=1&committee_index=1",
         data.root()
@@ -62,7 +62,7 @@ async fn aggregates_come_and_go_in_ssz_too() {
 
 #[tokio::test]
 async fn all_members_of_small_committees_aggregate() {
-    let (driver, data) = voted(Scenario::default()).await;
+    let (driver, data) = voted(fulu()).await;
     let aggregate = driver.aggregate(data, 0).await;
     let members = members(&driver, 1, 0).await;
     let submitted = driver.signed_aggregate(members[2], aggregate);
@@ -83,7 +83,7 @@ async fn all_members_of_small_committees_aggregate() {
 
 #[tokio::test]
 async fn a_network_of_aggregators_includes_only_what_was_aggregated() {
-    let (driver, data) = voted(Scenario { only_aggregates: true, ..Scenario::default() }).await;
+    let (driver, data) = voted(Scenario { only_aggregates: true, ..fulu() }).await;
     let aggregate = driver.aggregate(data, 1).await;
     let aggregated = members(&driver, 1, 1).await;
     assert_eq!(driver.publish_aggregates(&[driver.signed_aggregate(aggregated[0], aggregate)]).await.0, 200);
@@ -97,7 +97,7 @@ async fn a_network_of_aggregators_includes_only_what_was_aggregated() {
 
 #[tokio::test]
 async fn aggregates_of_the_same_vote_share_a_place_in_the_block() {
-    let (driver, data) = voted(Scenario { only_aggregates: true, ..Scenario::default() }).await;
+    let (driver, data) = voted(Scenario { only_aggregates: true, ..fulu() }).await;
     for committee in 0..2 {
         let aggregate = driver.aggregate(data, committee).await;
         let aggregator = members(&driver, 1, committee).await[0];
@@ -131,7 +131,7 @@ async fn votes_from_aggregates_and_single_votes_are_both_included() {
 
 #[tokio::test]
 async fn wrong_aggregates_are_refused_with_the_reason() {
-    let (driver, data) = voted(Scenario::default()).await;
+    let (driver, data) = voted(fulu()).await;
     let (mine, theirs) = (members(&driver, 1, 0).await, members(&driver, 1, 1).await);
     let made = |data, committee, bits: &[bool]| {
         driver.made_up_aggregate(data, CommitteeIndex(committee), &mine, bits)
@@ -183,7 +183,7 @@ async fn wrong_aggregates_are_refused_with_the_reason() {
 
 #[tokio::test]
 async fn an_aggregator_submits_one_aggregate_and_in_time() {
-    let (driver, data) = voted(Scenario::default()).await;
+    let (driver, data) = voted(fulu()).await;
     let mine = members(&driver, 1, 0).await;
     let submitted = driver.signed_aggregate(mine[0], driver.aggregate(data, 0).await);
     let one = std::slice::from_ref(&submitted);
@@ -233,7 +233,7 @@ async fn in_large_committees_only_the_selected_aggregate() {
 
 #[tokio::test]
 async fn the_fork_of_aggregates_must_be_named() {
-    let (driver, _) = voted(Scenario::default()).await;
+    let (driver, _) = voted(fulu()).await;
     let path = driver.url("eth/v2/validator/aggregate_and_proofs");
     for version in [None, Some("electra")] {
         let mut request = driver.http.post(&path).body("[]");

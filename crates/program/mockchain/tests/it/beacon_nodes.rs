@@ -6,7 +6,7 @@ use futures::StreamExt;
 use mockchain::{BeaconNode, BuildFault, Fault, Scenario};
 use url::Url;
 
-use crate::driver::{Driver, SLOT_NS};
+use crate::driver::{Driver, SLOT_NS, fulu};
 
 async fn add(driver: &Driver, node: BeaconNode) -> Url {
     driver.chain.add_beacon_node(node).await.expect("loopback has a free port").url()
@@ -18,8 +18,7 @@ fn numbered(number: u8) -> BeaconNode {
 
 #[tokio::test]
 async fn beacon_nodes_build_different_blocks_and_take_only_full_ones() {
-    let mut driver =
-        Driver::with(Preset::Minimal, 8, Scenario { payload_kib: 100, ..Scenario::default() }).await;
+    let mut driver = Driver::with(Preset::Minimal, 8, Scenario { payload_kib: 100, ..fulu() }).await;
     driver.at(1, 10);
     let first = driver.produce(1, 0).await;
     assert!((100 << 10..104 << 10).contains(&first.to_ssz().len()) && !first.is_payload_empty());
@@ -35,8 +34,8 @@ async fn beacon_nodes_build_different_blocks_and_take_only_full_ones() {
 
 #[tokio::test]
 async fn only_the_beacon_node_that_built_a_payload_has_it_and_takes_it_without_blobs() {
-    let fork = Some("gloas@1".parse().expect("a fork"));
-    let scenario = Scenario { fork, blobs: 1, payload_kib: 2, ..Scenario::default() };
+    let forks = "gloas@1".parse().expect("a schedule");
+    let scenario = Scenario { forks, blobs: 1, payload_kib: 2, ..fulu() };
     let mut driver = Driver::with(Preset::Minimal, 16, scenario).await;
     let (builder, other) = (add(&driver, numbered(1)).await, add(&driver, numbered(2)).await);
     driver.at(8, 10);

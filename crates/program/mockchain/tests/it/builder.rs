@@ -4,14 +4,14 @@ use eth::containers::minimal::fulu::BlockContents;
 use eth::{Address, Container, Fork, Preset, Proposal, SignedProposal, Slot};
 use mockchain::Scenario;
 
-use crate::driver::{Driver, Reply};
+use crate::driver::{Driver, Reply, fulu};
 
 const MINE: Address = Address([0xAA; 20]);
 const REGISTERED: Address = Address([0xBB; 20]);
 
 /// A chain with a builder in slot 1, whose proposer is registered.
 async fn with_builder(preset: Preset, blobs: usize) -> Driver {
-    let driver = Driver::with(preset, 8, Scenario { builder: true, blobs, ..Scenario::default() }).await;
+    let driver = Driver::with(preset, 8, Scenario { builder: true, blobs, ..fulu() }).await;
     let proposer = driver.proposer(1);
     driver.prepare(proposer, MINE).await;
     assert_eq!(driver.register(&[driver.registration(proposer.0, REGISTERED)]).await.0, 200);
@@ -53,12 +53,11 @@ async fn a_builder_makes_blocks_for_the_registered_unless_they_decline() {
 
 #[tokio::test]
 async fn without_builder_or_registration_blocks_are_full() {
-    let plain = Driver::with(Preset::Minimal, 8, Scenario::default()).await;
+    let plain = Driver::with(Preset::Minimal, 8, fulu()).await;
     plain.at(1, 10);
     assert_eq!(plain.register(&[plain.registration(plain.proposer(1).0, REGISTERED)]).await.0, 200);
     assert!(!made(&plain, "&builder_boost_factor=100").await.0.blinded());
-    let unregistered =
-        Driver::with(Preset::Minimal, 8, Scenario { builder: true, ..Scenario::default() }).await;
+    let unregistered = Driver::with(Preset::Minimal, 8, Scenario { builder: true, ..fulu() }).await;
     unregistered.at(1, 10);
     assert!(!made(&unregistered, "&builder_boost_factor=100").await.0.blinded());
 }
@@ -110,7 +109,7 @@ async fn blinded_blocks_are_validated_like_full_ones() {
 #[tokio::test]
 async fn blocks_carry_as_many_blobs_as_are_requested() {
     for preset in [Preset::Minimal, Preset::Mainnet] {
-        let driver = Driver::with(preset, 8, Scenario { blobs: 21, ..Scenario::default() }).await;
+        let driver = Driver::with(preset, 8, Scenario { blobs: 21, ..fulu() }).await;
         driver.at(1, 10);
         let block = driver.block(1, 0).await;
         let megabytes = block.proposal().to_ssz().len() as f64 / 1e6;
@@ -136,7 +135,7 @@ async fn blobs_that_do_not_match_the_block_are_refused() {
         },
     ];
     for alter in cases {
-        let driver = Driver::with(Preset::Minimal, 8, Scenario { blobs: 1, ..Scenario::default() }).await;
+        let driver = Driver::with(Preset::Minimal, 8, Scenario { blobs: 1, ..fulu() }).await;
         driver.at(1, 10);
         let made = driver.produce(1, 0).await;
         let mut contents = BlockContents::from_ssz(made.to_ssz()).expect("the chain's own");

@@ -7,7 +7,7 @@ use eth::{
 use mockchain::Scenario;
 use serde_json::json;
 
-use crate::driver::Driver;
+use crate::driver::{Driver, fulu};
 
 /// A chain in slot 1 whose sync committee has signed the head.
 async fn signed(preset: Preset, scenario: Scenario) -> Driver {
@@ -19,13 +19,13 @@ async fn signed(preset: Preset, scenario: Scenario) -> Driver {
 }
 
 async fn minimal() -> Driver {
-    signed(Preset::Minimal, Scenario::default()).await
+    signed(Preset::Minimal, fulu()).await
 }
 
 #[tokio::test]
 async fn contributions_gather_every_position_of_a_subcommittee() {
     for (preset, size) in [(Preset::Minimal, 8), (Preset::Mainnet, 128)] {
-        let driver = signed(preset, Scenario::default()).await;
+        let driver = signed(preset, fulu()).await;
         let head = driver.head().await;
         for part in 0..4 {
             let contribution = driver.contribution(1, part, head).await;
@@ -81,7 +81,7 @@ async fn each_aggregator_submits_its_own_and_the_message_log_has_them_all() {
 #[tokio::test]
 async fn a_network_of_aggregators_includes_only_what_was_contributed() {
     for contribute in [false, true] {
-        let driver = signed(Preset::Minimal, Scenario { only_aggregates: true, ..Scenario::default() }).await;
+        let driver = signed(Preset::Minimal, Scenario { only_aggregates: true, ..fulu() }).await;
         if contribute {
             driver.contribute_all(1).await;
         }
@@ -185,7 +185,7 @@ async fn an_aggregator_contributes_once_and_in_time() {
 
 #[tokio::test]
 async fn in_large_subcommittees_only_the_selected_contribute() {
-    let driver = signed(Preset::Mainnet, Scenario::default()).await;
+    let driver = signed(Preset::Mainnet, fulu()).await;
     let head = driver.head().await;
     let due = driver.chain.slot(Slot(1)).contributions;
     assert!(due.iter().all(|due| due.aggregator.is_none()), "the selected members are unknown");

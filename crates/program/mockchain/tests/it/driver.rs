@@ -32,9 +32,14 @@ pub(crate) struct Driver {
 
 pub(crate) type Reply = (u16, Value);
 
+/// The driver's plain slots have blocks that contain their payloads.
+pub(crate) fn fulu() -> Scenario {
+    Scenario { forks: eth::LocalForks::FULU, ..Scenario::default() }
+}
+
 impl Driver {
     pub(crate) async fn start(preset: Preset, validators: u64) -> Driver {
-        Driver::with(preset, validators, Scenario::default()).await
+        Driver::with(preset, validators, fulu()).await
     }
 
     pub(crate) async fn with(preset: Preset, validators: u64, scenario: Scenario) -> Driver {

@@ -5,11 +5,11 @@ use eth::{Container, DomainType, Epoch, Fork, Preset, Proposal, SignedVoluntaryE
 use mockchain::Scenario;
 use serde_json::json;
 
-use crate::driver::Driver;
+use crate::driver::{Driver, fulu};
 
 /// A chain with a block in slot 1. An exit takes effect two epochs after its inclusion.
 async fn begun() -> Driver {
-    let scenario = Scenario { exit_lookahead_epochs: 1, ..Scenario::default() };
+    let scenario = Scenario { exit_lookahead_epochs: 1, ..fulu() };
     let driver = Driver::with(Preset::Minimal, 16, scenario).await;
     driver.slot(1).await;
     driver

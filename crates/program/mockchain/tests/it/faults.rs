@@ -8,7 +8,7 @@ use futures::FutureExt;
 use mockchain::{BeaconNode, Endpoint, Fault, Scenario, TransientFault, WrongVotes};
 use serde_json::{Value, json};
 
-use crate::driver::{Driver, SLOT_NS};
+use crate::driver::{Driver, SLOT_NS, fulu};
 use crate::events::read;
 
 const SYNCING: &str = "eth/v1/node/syncing";
@@ -203,7 +203,7 @@ async fn another_fork_gets_its_own_target_and_then_its_own_source_and_each_vote_
 
 #[tokio::test]
 async fn a_fork_from_the_start_is_the_same_at_all_its_beacon_nodes_and_goes_on_in_gloas() {
-    let scenario = Scenario { fork: "gloas@1".parse().ok(), ..Scenario::default() };
+    let scenario = Scenario { forks: "gloas@1".parse().expect("a schedule"), ..fulu() };
     let mut driver = Driver::with(Preset::Minimal, 16, scenario).await;
     let mut heads = BTreeSet::new();
     for number in [1, 2] {

@@ -4,11 +4,11 @@ use eth::{Epoch, Preset, Slot};
 use mockchain::Scenario;
 use serde_json::json;
 
-use crate::driver::Driver;
+use crate::driver::{Driver, fulu};
 
 #[tokio::test]
 async fn justification_stops_on_request_though_all_attest() {
-    let scenario = Scenario { last_justified: Some(Epoch(2)), ..Scenario::default() };
+    let scenario = Scenario { last_justified: Some(Epoch(2)), ..fulu() };
     let driver = Driver::with(Preset::Minimal, 16, scenario).await;
     for slot in 1..=32 {
         driver.slot(slot).await;

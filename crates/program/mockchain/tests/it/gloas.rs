@@ -8,16 +8,16 @@ use eth::{
     CommitteeIndex, Container, Fork, Preset, Proposal, ProposerPreferences, Root, SignatureBytes, Slot,
     ValidatorIndex,
 };
-use mockchain::{Event, LaterFork, Scenario};
+use mockchain::{Event, Scenario};
 use serde_json::json;
 
-use crate::driver::{Driver, WANTED};
+use crate::driver::{Driver, WANTED, fulu};
 
 /// The first slot of Gloas.
 const FIRST: u64 = 8;
 
 fn forking() -> Scenario {
-    Scenario { fork: Some("gloas@1".parse().expect("a fork")), ..Scenario::default() }
+    Scenario { forks: "gloas@1".parse().expect("a schedule"), ..fulu() }
 }
 
 /// A chain with full slots up to the one before the fork.
@@ -266,14 +266,24 @@ async fn requests_of_the_other_fork_are_refused() {
     assert!(last.contains("slot 8 is of gloas, the message of fulu"), "{last}");
 }
 
-#[test]
-fn a_fork_is_read_from_text() {
-    let fork: LaterFork = "gloas@3".parse().expect("a fork");
-    assert_eq!((fork.fork, fork.epoch.0), (Fork::Gloas, 3));
-    for (wrong, why) in
-        [("gloas", "gloas@2"), ("fulu@2", "not to fulu"), ("gloas@0", "at least"), ("gloas@x", "no epoch")]
-    {
-        let refused = wrong.parse::<LaterFork>().expect_err("refused");
-        assert!(refused.contains(why), "{refused}");
+#[tokio::test]
+async fn the_chain_finalizes_at_heze_from_genesis_and_after_gloas() {
+    for forks in ["heze@0", "heze@1", "gloas@1,heze@1", "gloas@1,heze@2"] {
+        let scenario = Scenario { forks: forks.parse().expect("a schedule"), blobs: 1, ..fulu() };
+        let driver = Driver::with(Preset::Minimal, 16, scenario).await;
+        for slot in 0..34 {
+            if slot == 0 || driver.spec.fork_at_slot(Slot(slot)) == Fork::Fulu {
+                driver.slot(slot).await;
+            } else {
+                driver.slot_with_payload(slot).await;
+            }
+        }
+
+        assert_eq!(driver.chain.messages().counts().rejected, 0, "{forks}");
+        assert_eq!(driver.chain.status().finalized.0, 2, "{forks}");
+        let (_, block) = driver.get("eth/v2/beacon/blocks/33").await;
+        assert_eq!(block["version"], "heze");
+        assert_eq!(block["data"]["message"]["body"].get("eth1_data"), None);
+        assert_eq!(driver.chain.slot(Slot(32)).payload.expect("it is promised").is_built_on, Some(true));
     }
 }

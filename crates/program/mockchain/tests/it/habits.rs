@@ -4,7 +4,7 @@ use eth::{Address, Preset};
 use mockchain::{BeaconNode, Endpoint, Fault, Scenario};
 use serde_json::json;
 
-use crate::driver::Driver;
+use crate::driver::{Driver, fulu};
 
 pub(crate) async fn switch_to(driver: &mut Driver, client: &str) -> Endpoint {
     let clients = Some(client.parse().expect("a client"));
@@ -15,8 +15,7 @@ pub(crate) async fn switch_to(driver: &mut Driver, client: &str) -> Endpoint {
 
 #[tokio::test]
 async fn each_client_refuses_what_the_real_one_does() {
-    let mut driver =
-        Driver::with(Preset::Minimal, 16, Scenario { exit_lookahead_epochs: 1, ..Scenario::default() }).await;
+    let mut driver = Driver::with(Preset::Minimal, 16, Scenario { exit_lookahead_epochs: 1, ..fulu() }).await;
     driver.slot(1).await;
     assert_eq!(driver.leave(&driver.exit(3, 0)).await.0, 200);
     driver.slot(2).await;

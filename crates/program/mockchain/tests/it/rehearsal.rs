@@ -196,14 +196,17 @@ async fn a_slashable_message_spoils_the_verdict() {
 #[tokio::test]
 async fn a_hastened_fork_is_published_and_comes_no_later_when_it_is_hastened_again() {
     let config = ChainConfig::rehearsal(([127, 0, 0, 1], 0).into(), 6000, 4, GENESIS_TIME);
-    let driver = Driver::of(config.with_gloas_ahead()).await;
+    let driver = Driver::of(config.with_forks_ahead()).await;
     let published = async || driver.get("eth/v1/config/spec").await.1["data"]["GLOAS_FORK_EPOCH"].take();
     assert_eq!(published().await, "3600");
-    assert_eq!(driver.chain.hasten_gloas(), Epoch(3));
+    let hastened = || driver.chain.hasten_next_fork().map(|next| (next.fork, next.epoch));
+    assert_eq!(hastened(), Some((eth::Fork::Gloas, Epoch(3))));
     assert_eq!(published().await, "3");
 
-    play(&driver, 1..14).await;
-    assert_eq!(driver.chain.hasten_gloas(), Epoch(3));
+    play(&driver, 1..10).await;
+    assert_eq!(hastened(), Some((eth::Fork::Gloas, Epoch(3))));
+    play(&driver, 10..14).await;
+    assert_eq!(hastened(), Some((eth::Fork::Heze, Epoch(6))));
     assert_eq!(driver.get("eth/v1/beacon/execution_payload_envelopes/12").await.0, 200);
     assert_eq!(driver.chain.verdict().refused, [""; 0]);
 }

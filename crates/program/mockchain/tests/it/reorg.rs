@@ -4,11 +4,11 @@ use eth::{Preset, Slot};
 use mockchain::{Chain, ChainConfig, Event, Reorg, Scenario};
 use serde_json::json;
 
-use crate::driver::Driver;
+use crate::driver::{Driver, fulu};
 
 async fn until_the_end_of_an_epoch(at: u64, depth: u64) -> Driver {
     let reorg = Some(Reorg { at: Slot(at), depth });
-    let driver = Driver::with(Preset::Minimal, 64, Scenario { reorg, ..Scenario::default() }).await;
+    let driver = Driver::with(Preset::Minimal, 64, Scenario { reorg, ..fulu() }).await;
     for slot in 1..at {
         driver.slot(slot).await;
     }
@@ -96,14 +96,14 @@ async fn a_missing_block_postpones_the_reorg() {
 
 #[tokio::test]
 async fn impossible_scenarios_are_refused() {
-    let reorg = |at, depth| Scenario { reorg: Some(Reorg { at: Slot(at), depth }), ..Scenario::default() };
+    let reorg = |at, depth| Scenario { reorg: Some(Reorg { at: Slot(at), depth }), ..fulu() };
     for (scenario, why) in [
         (reorg(8, 0), "a reorg of 0 slots"),
         (reorg(64, 9), "a reorg of 9 slots"),
         (reorg(3, 3), "drop genesis"),
-        (Scenario { blobs: 33, ..Scenario::default() }, "33 blobs"),
-        (Scenario { payload_kib: 2049, ..Scenario::default() }, "2049 KiB"),
-        (Scenario { exit_lookahead_epochs: 0, ..Scenario::default() }, "an epoch later"),
+        (Scenario { blobs: 33, ..fulu() }, "33 blobs"),
+        (Scenario { payload_kib: 2049, ..fulu() }, "2049 KiB"),
+        (Scenario { exit_lookahead_epochs: 0, ..fulu() }, "an epoch later"),
     ] {
         let config = ChainConfig { scenario, ..ChainConfig::interop(Preset::Minimal, 6000, 0, 4) };
         let refused = Chain::start(config).await.expect_err("it cannot be");

@@ -4,7 +4,7 @@ use eth::{Preset, Slot};
 use mockchain::{Reorg, Scenario};
 use serde_json::{Value, json};
 
-use crate::driver::Driver;
+use crate::driver::{Driver, fulu};
 
 fn number(value: &Value) -> i64 {
     value.as_str().expect("numbers are quoted").parse().expect("a number")
@@ -43,7 +43,7 @@ async fn reported(driver: &Driver) -> Vec<i64> {
 #[tokio::test]
 async fn rewards_add_up_to_the_change_of_the_balances_also_after_a_reorg() {
     let reorg = Some(Reorg { at: Slot(20), depth: 2 });
-    let driver = Driver::with(Preset::Minimal, 16, Scenario { reorg, ..Scenario::default() }).await;
+    let driver = Driver::with(Preset::Minimal, 16, Scenario { reorg, ..fulu() }).await;
     for slot in (0..=26).filter(|slot| *slot != 5) {
         driver.slot(slot).await;
         if slot % 3 != 0 {

@@ -11,6 +11,11 @@ use super::{Driver, Reply, read_response};
 pub(crate) const WANTED: Address = Address([0xBB; 20]);
 
 impl Driver {
+    /// The name of the present fork, or of Gloas before it.
+    fn fork_now(&self) -> &'static str {
+        self.spec.fork_at_slot(self.chain.status().head).max(eth::Fork::Gloas).name()
+    }
+
     pub(crate) fn signed_payload(&self, proposal: &Proposal) -> SignedOwnPayload {
         let payload = proposal.own_payload().expect("a block with its payload");
         let epoch = self.spec.epoch_of(payload.slot());
@@ -28,7 +33,7 @@ impl Driver {
         let request = self
             .http
             .post(self.url("eth/v1/beacon/execution_payload_envelopes"))
-            .header("eth-consensus-version", "gloas")
+            .header("eth-consensus-version", self.fork_now())
             .header("eth-blob-data-included", blobs_included)
             .header("content-type", "application/octet-stream")
             .body(ssz);
@@ -38,7 +43,7 @@ impl Driver {
     pub(crate) async fn payload_data(&self, slot: u64) -> PayloadAttestationData {
         let (status, response) =
             self.get(&format!("eth/v1/validator/payload_attestation_data?slot={slot}")).await;
-        assert_eq!((status, response["version"].as_str()), (200, Some("gloas")), "{response}");
+        assert_eq!((status, response["version"].as_str()), (200, Some(self.fork_now())), "{response}");
         serde_json::from_value(response["data"].clone()).expect("payload attestation data")
     }
 
