@@ -182,9 +182,11 @@ step_lapses() {
 }
 
 step_specification() {
+  local plan
   build
-  PHALANX=target/debug/phalanx .ci/in-wall-time bash e2e/clients/specification.sh across-the-fork
-  PHALANX=target/debug/phalanx .ci/in-wall-time bash e2e/clients/specification.sh payload-lacking
+  for plan in across-the-forks one-epoch-apart same-epoch payload-lacking; do
+    PHALANX=target/debug/phalanx .ci/in-wall-time bash e2e/clients/specification.sh $plan
+  done
 }
 
 step_routers() {

@@ -2,8 +2,10 @@
 # Four nodes hold all 16 validators of a chain that the executable specification runs: specification.sh [PLAN]
 # The run passes if the specification refuses no message, and no duty or block is lost from epoch 1 on.
 #
-#   across-the-fork   (default) Fulu, then Gloas with empty slots, bids, withheld payloads and an exit
-#   payload-lacking   under Gloas, the beacon node of node 1 lacks each parent's payload
+#   across-the-forks  (default) Fulu, then Gloas and Heze with empty slots, bids and withheld payloads; an exit under Gloas
+#   one-epoch-apart   Heze follows Gloas after one epoch; an exit under Heze
+#   same-epoch        Gloas and Heze begin in the same epoch; an exit under Heze
+#   payload-lacking   under Gloas and Heze, the beacon node of node 1 lacks each parent's payload
 #
 #   PHALANX     the program; `stand_in` of testing/tools/ must lie beside it, or where STAND_IN says
 #   SIGNERS     how each node signs: own, client (the devnet's validator client), remote (its remote signer), or off
@@ -12,12 +14,12 @@
 set -euo pipefail
 e2e=$(realpath "$(dirname "$(realpath "${BASH_SOURCE[0]}")")/..")
 
-plan=${1:-across-the-fork}
+plan=${1:-across-the-forks}
 case $plan in
   # With one node off, every duty needs each of the three ways to sign.
-  across-the-fork) default_signers="own client remote off" ;;
-  payload-lacking) default_signers="own own own own" ;;
-  *) sed -n '2,11s/^# \?//p' "$0" >&2 && exit 2 ;;
+  across-the-forks | one-epoch-apart | same-epoch) default_signers="own client remote off" has_exit=yes ;;
+  payload-lacking) default_signers="own own own own" has_exit= ;;
+  *) sed -n '2,13s/^# \?//p' "$0" >&2 && exit 2 ;;
 esac
 read -ra signers <<<"${SIGNERS:-$default_signers}"
 phalanx=$(realpath "${PHALANX:-$e2e/../target/release/phalanx}")
@@ -31,7 +33,7 @@ slot_ms=${SLOT_MS:-12000}
 first_port=${BASE_PORT:-23000}
 recipient=0x1111111111111111111111111111111111111111
 genesis=$(($(date +%s) + 25))
-# The plan `across-the-fork` expects this exit, which is signed in the second epoch of Gloas.
+# The exit that plan.py expects.
 exiting_validator=0
 exit_epoch=3
 
@@ -82,7 +84,7 @@ start_node() { # NODE SIGNER
   local flags=(--lock-file "$dir/node$node/cluster-lock.json" --beacon-node-endpoints "http://$(beacon_node "$node")"
     --validator-api-address "$(validator_api "$node")")
   local client_exit=()
-  [ "$plan" != across-the-fork ] || client_exit=(--exit "$exiting_validator" --exit-epoch "$exit_epoch")
+  [ -z "$has_exit" ] || client_exit=(--exit "$exiting_validator" --exit-epoch "$exit_epoch")
   # A node would sign with keystores that it finds in its directory.
   mv "$dir/node$node/validator_keys" "$dir/node$node/shares"
 
@@ -101,7 +103,7 @@ start_node() { # NODE SIGNER
     --p2p-tcp-address "$(peer "$node")" --p2p-peers "0=$(peer 0),1=$(peer 1),2=$(peer 2),3=$(peer 3)" --p2p-port-mapping=false \
     --monitoring-address "$(monitoring "$node")" --builder-api --builder-urls https://builder.example --log-color disable \
     >"$dir/node$node.log" 2>&1 </dev/null &
-  if [ "$plan" = across-the-fork ] && [ "$signer" != client ]; then
+  if [ -n "$has_exit" ] && [ "$signer" != client ]; then
     sign_exit_when_due "$node" "${flags[@]}" &
   fi
 }

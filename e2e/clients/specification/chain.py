@@ -7,7 +7,7 @@ from typing import Any
 
 import forks
 from eth_consensus_specs.utils import bls
-from forks import SLOTS_PER_EPOCH, fulu, gloas, is_gloas, root_of
+from forks import SLOTS_PER_EPOCH, SPECS, fulu, gloas, heze, root_of, spec_of
 from plan import Plan
 
 # The secret key of the chain's only builder.
@@ -67,10 +67,10 @@ class Chain:
         self.plan = plan
         self.slot = 0
         self.revision = 0
-        forks.configure(plan.slot_ms, plan.fork_epoch)
-        forks.bridge_the_fork()
+        forks.configure(plan.slot_ms, plan.fork_epochs)
+        forks.bridge_the_forks()
         forks.cache_signature_checks()
-        for spec in (fulu, gloas):
+        for spec in SPECS:
             forks.cache_fork_choice(spec, lambda: self.revision)
 
         self.genesis = forks.genesis_state(keys, plan.genesis_time)
@@ -94,7 +94,7 @@ class Chain:
         return moment_ms - self.plan.genesis_time * 1000 - int(slot) * self.plan.slot_ms
 
     def spec_at(self, slot: int) -> Any:
-        return gloas if slot >= self.plan.fork_slot else fulu
+        return self.plan.spec_at(slot)
 
     @property
     def store(self) -> Any:
@@ -103,7 +103,7 @@ class Chain:
     def head(self) -> Any:
         """The head as a node of Gloas' fork choice, also before the fork."""
         head = self.spec_at(self.slot).get_head(self.store)
-        if self.slot >= self.plan.fork_slot:
+        if self.spec_at(self.slot) is not fulu:
             return head
         return gloas.ForkChoiceNode(root=head.root, payload_status=gloas.PAYLOAD_STATUS_EMPTY)
 
@@ -128,15 +128,18 @@ class Chain:
         key = (root, int(slot))
         if key not in self.advanced_states:
             state = self.store.block_states[root].copy()
-            if not is_gloas(state) and slot >= self.plan.fork_slot:
-                state = self.upgrade_state(state)
+            for spec in forks.forks_between(spec_of(state), self.spec_at(slot)):
+                state = self.upgrade_state(state, spec)
             if state.slot < slot:
                 gloas.process_slots(state, gloas.Slot(slot))
             self.advanced_states[key] = state
         return self.advanced_states[key]
 
-    def upgrade_state(self, state: Any) -> Any:
-        fulu.process_slots(state, fulu.Slot(self.plan.fork_slot))
+    def upgrade_state(self, state: Any, spec: Any) -> Any:
+        """Takes a state of the fork before `spec` to the first slot of `spec`."""
+        spec.process_slots(state, spec.Slot(self.plan.fork_slot(spec)))
+        if spec is heze:
+            return heze.upgrade_to_heze(state)
         state = gloas.upgrade_to_gloas(state)
         builder = gloas.Builder(
             pubkey=bls.SkToPk(BUILDER_KEY),
@@ -149,7 +152,7 @@ class Chain:
 
     def aggregate_for_slot(self, aggregate: Any, slot: int) -> Any:
         """An aggregate in the container of this slot's fork."""
-        if aggregate.data.slot < self.plan.fork_slot <= slot:
+        if aggregate.data.slot < self.plan.fork_slot(gloas) <= slot:
             return gloas.upgrade_attestation_to_gloas(aggregate)
         return aggregate
 
@@ -157,12 +160,13 @@ class Chain:
         """Brings the fork choice to the present."""
         moment_ms = max(now_ms(), self.plan.genesis_time * 1000)
         slot = self.ms_into_slot(0, moment_ms) // self.plan.slot_ms
-        if slot >= self.plan.fork_slot and gloas not in self.stores:
-            fulu.on_tick(self.stores[fulu], fulu.Uint64(moment_ms))
+        next_spec = self.spec_at(slot)
+        if next_spec not in self.stores:
+            self.spec_at(self.slot).on_tick(self.store, fulu.Uint64(moment_ms))
             head = self.head().root
-            store = forks.upgrade_store(self.stores[fulu])
-            store.block_states[head] = self.state_at(self.plan.fork_slot, head)
-            self.stores[gloas] = store
+            store = forks.upgrade_store(self.store, next_spec)
+            store.block_states[head] = self.state_at(self.plan.fork_slot(next_spec), head)
+            self.stores[next_spec] = store
         for spec, store in self.stores.items():
             spec.on_tick(store, spec.Uint64(moment_ms))
         if slot == self.slot:

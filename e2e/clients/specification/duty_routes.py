@@ -6,7 +6,7 @@ import duties
 import production
 from chain import Chain
 from encoding import Refused, from_hex, from_json, join_fields
-from forks import SLOTS_PER_EPOCH, fulu, gloas
+from forks import SLOTS_PER_EPOCH, fulu, gloas, heze
 from server import Answer, Request, route
 from ssz.byte_arrays import ByteList
 from ssz.container import Container
@@ -72,7 +72,7 @@ def proposer_duties(request: Request, version: str, epoch: str) -> dict:
 def payload_committee_duties(request: Request, epoch: str) -> dict:
     chain = request.chain
     # The upgrade of the state computes the first committees, so nobody knows them before the fork.
-    if int(epoch) < chain.plan.fork_epoch or chain.slot < chain.plan.fork_slot:
+    if min(int(epoch) * SLOTS_PER_EPOCH, chain.slot) < chain.plan.fork_slot(gloas):
         raise Refused(400, "no payload committee before Gloas")
     wanted = requested_validators(request)
     entries = []
@@ -109,10 +109,11 @@ def attestation_data(request: Request) -> dict:
 
 @route("GET", "v1/validator/payload_attestation_data")
 def payload_attestation_data(request: Request) -> dict | Answer:
-    data = duties.payload_attestation_data(request.chain, int(request.query["slot"]), request.node)
+    slot = int(request.query["slot"])
+    data = duties.payload_attestation_data(request.chain, slot, request.node)
     if data is None:
         return Answer(204)
-    return {"data": data, "version": "gloas"}
+    return {"data": data, "version": request.chain.spec_at(slot).fork}
 
 
 @route("GET", "v2/validator/aggregate_attestation")
@@ -137,29 +138,31 @@ def contribution(request: Request) -> dict:
 
 @route("GET", r"v3/validator/blocks/(\d+)")
 def fulu_block(request: Request, slot: str) -> Answer:
-    block = production.produce_fulu(request.chain, read_order(request, int(slot), fulu))
+    block = production.produce_fulu(request.chain, read_order(request, int(slot), (fulu,)))
     body = join_fields(block.encode_bytes(), b"", b"")
     return block_answer("fulu", body, LOCAL_PAYLOAD_WEI, {"Eth-Execution-Payload-Blinded": "false"})
 
 
 @route("POST", r"v4/validator/blocks/(\d+)")
-def gloas_block(request: Request, slot: str) -> Answer:
-    order = read_order(request, int(slot), gloas)
+def block_with_bid(request: Request, slot: str) -> Answer:
+    order = read_order(request, int(slot), (gloas, heze))
+    request.require_fork_of(order.slot, "block request")
+    fork = request.chain.spec_at(order.slot).fork
     settings = request.json()
     for builder in settings["builders"]:
         check_request_signature(request, order.slot, builder["auth"])
     wants_bids = int(settings["builder_boost_factor"]) > 0
-    block, envelope = production.produce_gloas(request.chain, order, wants_bids)
+    block, envelope = production.produce_with_bid(request.chain, order, wants_bids)
     if envelope is None:
         bid_wei = int(block.body.signed_execution_payload_bid.message.value) * 10**9
-        return block_answer("gloas", block.encode_bytes(), bid_wei, {"Eth-Execution-Payload-Included": "false"})
+        return block_answer(fork, block.encode_bytes(), bid_wei, {"Eth-Execution-Payload-Included": "false"})
     built = request.chain.built_payloads[envelope.payload.block_hash]
     body = join_fields(block.encode_bytes(), envelope.encode_bytes(), b"".join(built.proofs), b"".join(built.blobs))
-    return block_answer("gloas", body, LOCAL_PAYLOAD_WEI, {"Eth-Execution-Payload-Included": "true"})
+    return block_answer(fork, body, LOCAL_PAYLOAD_WEI, {"Eth-Execution-Payload-Included": "true"})
 
 
-def read_order(request: Request, slot: int, spec: Any) -> production.Order:
-    if request.chain.spec_at(slot) is not spec or slot <= request.chain.head_slot():
+def read_order(request: Request, slot: int, specs: tuple[Any, ...]) -> production.Order:
+    if request.chain.spec_at(slot) not in specs or slot <= request.chain.head_slot():
         raise Refused(400, "not a slot for this route")
     graffiti = from_hex(request.query.get("graffiti", "0x")).ljust(32, b"\0")
     return production.Order(slot, from_hex(request.query["randao_reveal"]), graffiti, request.node)

@@ -1,4 +1,4 @@
-"""The executable specification of Fulu and Gloas, prepared for a chain that runs in real time across the fork."""
+"""The executable specification of Fulu, Gloas and Heze, prepared for a chain that runs in real time across the forks."""
 
 import dataclasses
 import functools
@@ -8,49 +8,56 @@ from typing import Any
 
 from eth_consensus_specs.fulu import minimal as fulu
 from eth_consensus_specs.gloas import minimal as gloas
+from eth_consensus_specs.heze import minimal as heze
 from eth_consensus_specs.utils import bls
 
+# Oldest first. A fork's specification also stands for the fork.
+SPECS: tuple[Any, ...] = (fulu, gloas, heze)
 SLOTS_PER_EPOCH = int(gloas.SLOTS_PER_EPOCH)
 root_of = gloas.hash_tree_root
 
 
-def is_gloas(value: Any) -> bool:
-    return isinstance(value, gloas.BeaconState | gloas.BeaconBlock)
+def spec_of(value: Any) -> Any:
+    """The fork of a state, a block or a fork choice store."""
+    return next(spec for spec in SPECS if isinstance(value, spec.BeaconState | spec.BeaconBlock | spec.Store))
 
 
-def configure(slot_ms: int, fork_epoch: int) -> None:
-    """Lets all earlier forks begin at genesis, and lets validators exit from the first epoch on."""
-    for spec in (fulu, gloas):
-        changes = {name: spec.Epoch(0) for name in spec.config._fields if name.endswith("_FORK_EPOCH")}
+def forks_between(old: Any, new: Any) -> tuple[Any, ...]:
+    """The forks after `old`, up to and including `new`."""
+    return SPECS[SPECS.index(old) + 1 : SPECS.index(new) + 1]
+
+
+def configure(slot_ms: int, fork_epochs: dict[Any, int]) -> None:
+    """Lets all other forks begin at genesis, and lets validators exit from the first epoch on."""
+    epochs = {f"{spec.fork.upper()}_FORK_EPOCH": epoch for spec, epoch in fork_epochs.items()}
+    for spec in SPECS:
+        names = [name for name in spec.config._fields if name.endswith("_FORK_EPOCH")]
+        changes = {name: spec.Epoch(epochs.get(name, 0)) for name in names}
         changes["SLOT_DURATION_MS"] = spec.Uint64(slot_ms)
         changes["SHARD_COMMITTEE_PERIOD"] = spec.Epoch(0)
         spec.config = spec.config._replace(**changes)
-    gloas.config = gloas.config._replace(GLOAS_FORK_EPOCH=gloas.Epoch(fork_epoch))
 
 
-def bridge_the_fork() -> None:
-    """Makes Gloas take a Fulu block for one without a separate payload.
+def bridge_the_forks() -> None:
+    """Makes each fork advance an older state by that state's rules, and take a Fulu block for one without a separate payload.
 
     The specification has one fork choice for each fork, and none that spans two.
     """
-    gloas_parent_status = gloas.get_parent_payload_status
-    gloas_process_slots = gloas.process_slots
+    own_parent_status = {spec: spec.get_parent_payload_status for spec in (gloas, heze)}
+    own_process_slots = {spec: spec.process_slots for spec in SPECS}
 
     def parent_status(store: Any, block: Any) -> Any:
-        if is_gloas(block) and is_gloas(store.blocks[block.parent_root]):
-            return gloas_parent_status(store, block)
-        return gloas.PAYLOAD_STATUS_EMPTY
+        if spec_of(block) is fulu or spec_of(store.blocks[block.parent_root]) is fulu:
+            return gloas.PAYLOAD_STATUS_EMPTY
+        return own_parent_status[spec_of(block)](store, block)
 
     def process_slots(state: Any, slot: Any) -> None:
-        if state.slot == slot:
-            return
-        if is_gloas(state):
-            gloas_process_slots(state, slot)
-        else:
-            fulu.process_slots(state, slot)
+        if state.slot != slot:
+            own_process_slots[spec_of(state)](state, slot)
 
-    gloas.get_parent_payload_status = parent_status
-    gloas.process_slots = process_slots
+    for spec in (gloas, heze):
+        spec.get_parent_payload_status = parent_status
+        spec.process_slots = process_slots
 
 
 def cache_fork_choice(spec: Any, revision: Callable[[], int]) -> None:
@@ -114,19 +121,21 @@ def nothing_seen(spec: ModuleType) -> Any:
     return spec.Seen(**fields)
 
 
-def upgrade_store(old: Any) -> Any:
-    """Fulu's fork choice store as one of Gloas."""
+def upgrade_store(old: Any, spec: Any) -> Any:
+    """A copy of a fork choice store for a later fork."""
     fields = {}
     for field in dataclasses.fields(old):
         value = getattr(old, field.name)
         fields[field.name] = dict(value) if isinstance(value, dict) else value
+    if spec_of(old) is not fulu:
+        return spec.Store(**fields)
     fields["block_timeliness"] = {root: [True, True] for root in old.blocks}
     fields["latest_messages"] = {
         validator: gloas.LatestMessage(slot=old.blocks[message.root].slot, root=message.root, payload_present=False)
         for validator, message in old.latest_messages.items()
     }
     no_votes = {root: [None] * int(gloas.PTC_SIZE) for root in old.blocks}
-    return gloas.Store(
+    return spec.Store(
         **fields, payloads={}, payload_timeliness_vote=no_votes, payload_data_availability_vote=dict(no_votes)
     )
 

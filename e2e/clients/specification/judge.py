@@ -9,7 +9,7 @@ from typing import Any
 import forks
 from chain import BUILDER_KEY, Chain, now_ms
 from encoding import Refused
-from forks import fulu, gloas, root_of
+from forks import fulu, gloas, heze, root_of
 from plan import WITHHELD
 
 ACCEPTED = "accepted"
@@ -47,15 +47,15 @@ class Judge:
         if result != ACCEPTED:
             raise Refused(400, result)
 
-    def gossip(self, slot: int, topic: str, *arguments: Any, statuses_in: Any = None) -> None:
+    def gossip(self, slot: int, topic: str, *arguments: Any, statuses_in: tuple[Any, ...] = ()) -> None:
         """Runs a topic's conditions as if no message had been seen, so that none of them is skipped.
 
-        In the fork `statuses_in`, the topic's function also takes the execution engine's verdicts.
+        In the forks `statuses_in`, the topic's function also takes the execution engine's verdicts.
         """
         spec = self.chain.spec_at(slot)
         if spec not in self.chain.stores:
             raise gloas.GossipIgnore("the fork has not begun")
-        if spec is statuses_in:
+        if spec in statuses_in:
             valid = dict.fromkeys(self.chain.store.blocks, gloas.PAYLOAD_STATUS_VALID)
             arguments += (defaultdict(lambda: gloas.PAYLOAD_STATUS_VALID, valid),)
         validate = getattr(spec, f"validate_{topic}_gossip")
@@ -68,7 +68,9 @@ class Judge:
         def check() -> None:
             committees = gloas.get_committee_count_per_slot(self.chain.state_at(self.chain.slot), data.target.epoch)
             subnet = gloas.compute_subnet_for_attestation(committees, data.slot, attestation.committee_index)
-            self.gossip(data.slot, "beacon_attestation", attestation, gloas.Uint64(came_ms), subnet, statuses_in=gloas)
+            self.gossip(
+                data.slot, "beacon_attestation", attestation, gloas.Uint64(came_ms), subnet, statuses_in=(gloas, heze)
+            )
             self.chain.pools.attestations[root_of(data), int(attestation.committee_index)][validator] = attestation
 
         self.judge("attestation", data.slot, validator, attestation, came_ms, check)
@@ -78,7 +80,7 @@ class Judge:
         slot = aggregate.data.slot
 
         def check() -> None:
-            self.gossip(slot, "beacon_aggregate_and_proof", signed, gloas.Uint64(came_ms), statuses_in=gloas)
+            self.gossip(slot, "beacon_aggregate_and_proof", signed, gloas.Uint64(came_ms), statuses_in=(gloas, heze))
             self.chain.pools.aggregates[int(slot)].append(aggregate)
 
         self.judge("aggregate", slot, int(signed.message.aggregator_index), signed, came_ms, check)
@@ -88,7 +90,7 @@ class Judge:
 
         def check() -> None:
             state = self.chain.state_at(self.chain.slot)
-            subnet = min(gloas.compute_subnets_for_sync_committee(state, message.validator_index))
+            subnet = min(gloas.compute_subnets_for_sync_committee(state, message.slot, message.validator_index))
             self.gossip(message.slot, "sync_committee_message", message, gloas.Uint64(came_ms), subnet)
             self.chain.pools.sync_messages[int(message.slot), message.beacon_block_root][validator] = message
 
@@ -112,7 +114,8 @@ class Judge:
         def check() -> None:
             self.gossip(slot, "payload_attestation_message", message, gloas.Uint64(came_ms))
             # Gossip has judged the time of arrival. The fork choice would judge the time at which this server gets to it.
-            gloas.on_payload_attestation_message(self.chain.store, message, is_from_block=True)
+            spec = self.chain.spec_at(slot)
+            spec.on_payload_attestation_message(self.chain.stores[spec], message, is_from_block=True)
             self.chain.pools.payload_attestations[int(slot)][validator] = message
 
         self.judge("payload attestation", slot, validator, message, came_ms, check)
@@ -122,9 +125,11 @@ class Judge:
         slot = preferences.proposal_slot
 
         def check() -> None:
-            # Preferences for the first epoch of Gloas come before the fork.
-            store = self.chain.stores.get(gloas) or forks.upgrade_store(self.chain.stores[fulu])
-            gloas.validate_proposer_preferences_gossip(forks.nothing_seen(gloas), store, signed, gloas.Uint64(came_ms))
+            spec = self.chain.spec_at(slot)
+            assert spec is not fulu, "the slot is before Gloas"
+            # Preferences for a fork's first epoch come before the fork.
+            store = self.chain.stores.get(spec) or forks.upgrade_store(self.chain.store, spec)
+            spec.validate_proposer_preferences_gossip(forks.nothing_seen(spec), store, signed, spec.Uint64(came_ms))
             self.chain.pools.preferences.setdefault((slot, preferences.dependent_root), preferences)
 
         self.judge("preferences", slot, int(preferences.validator_index), signed, came_ms, check)
@@ -145,7 +150,7 @@ class Judge:
         root = root_of(block)
 
         def check() -> None:
-            self.gossip(block.slot, "beacon_block", signed, gloas.Uint64(came_ms), statuses_in=fulu)
+            self.gossip(block.slot, "beacon_block", signed, gloas.Uint64(came_ms), statuses_in=(fulu,))
             self.chain.spec_at(block.slot).on_block(self.chain.store, signed)
             self.chain.signed_blocks[root] = signed
             for aggregate in block.body.attestations:
@@ -176,14 +181,15 @@ class Judge:
     def reveal_builders_payload(self, root: bytes) -> None:
         envelope = self.chain.builder_envelopes[root]
         state = self.chain.store.block_states[root]
-        signature = gloas.get_execution_payload_envelope_signature(state, envelope, BUILDER_KEY)
-        self.import_payload(gloas.SignedExecutionPayloadEnvelope(message=envelope, signature=signature), now_ms())
+        spec = forks.spec_of(state)
+        signature = spec.get_execution_payload_envelope_signature(state, envelope, BUILDER_KEY)
+        self.import_payload(spec.SignedExecutionPayloadEnvelope(message=envelope, signature=signature), now_ms())
 
     def import_payload(self, signed: Any, came_ms: int) -> None:
         root = signed.message.beacon_block_root
         slot = signed.message.payload.slot_number
         self.gossip(slot, "execution_payload_envelope", signed)
-        gloas.on_execution_payload_envelope(self.chain.store, signed)
+        self.chain.spec_at(slot).on_execution_payload_envelope(self.chain.store, signed)
         self.chain.envelopes[root] = signed
         self.chain.payload_arrival_ms[root] = self.chain.ms_into_slot(slot, came_ms)
         self.chain.events.append(("execution_payload_available", {"slot": slot, "block_root": root}))

@@ -1,8 +1,9 @@
 """What happens in which slot of a run."""
 
 from dataclasses import dataclass
+from typing import Any
 
-from forks import SLOTS_PER_EPOCH
+from forks import SLOTS_PER_EPOCH, SPECS, fulu, gloas, heze
 
 NO_BLOCK = "no block"
 BID = "a builder's bid"
@@ -17,14 +18,16 @@ LACKING_NODE = 1
 class Plan:
     genesis_time: int
     slot_ms: int
-    fork_epoch: int
+    fork_epochs: dict[Any, int]
     last_epoch: int
     incidents: dict[int, str]
     exiting_validator: int | None
 
-    @property
-    def fork_slot(self) -> int:
-        return self.fork_epoch * SLOTS_PER_EPOCH
+    def fork_slot(self, spec: Any) -> int:
+        return self.fork_epochs[spec] * SLOTS_PER_EPOCH
+
+    def spec_at(self, slot: int) -> Any:
+        return next(spec for spec in reversed(SPECS) if self.fork_slot(spec) <= slot)
 
     @property
     def end_slot(self) -> int:
@@ -36,16 +39,36 @@ class Plan:
         return node == LACKING_NODE and self.incidents.get(slot) == PAYLOAD_LACKING
 
 
-def across_the_fork(genesis_time: int, slot_ms: int) -> Plan:
-    """Two slots stay empty, and a builder wins four. A builder is active once an epoch is final, so from slot 32 on."""
-    incidents = {26: NO_BLOCK, 33: BID, 35: WITHHELD, 37: WITHHELD, 38: NO_BLOCK, 39: BID}
-    return Plan(genesis_time, slot_ms, fork_epoch=2, last_epoch=4, incidents=incidents, exiting_validator=0)
+def across_the_forks(genesis_time: int, slot_ms: int) -> Plan:
+    """Under both forks, slots stay empty and a builder wins. A builder is active once an epoch is final, so from slot 32 on."""
+    under_gloas = {26: NO_BLOCK, 33: BID, 35: WITHHELD, 36: WITHHELD, 37: NO_BLOCK, 38: BID}
+    under_heze = {42: NO_BLOCK, 44: BID, 46: WITHHELD, 49: WITHHELD, 50: NO_BLOCK, 51: BID}
+    epochs = {fulu: 0, gloas: 2, heze: 5}
+    return Plan(genesis_time, slot_ms, epochs, last_epoch=6, incidents=under_gloas | under_heze, exiting_validator=0)
+
+
+def one_epoch_apart(genesis_time: int, slot_ms: int) -> Plan:
+    """Heze's first preferences are due as Gloas begins. Heze's first slot stays empty, so its votes are for a Gloas block."""
+    epochs = {fulu: 0, gloas: 2, heze: 3}
+    return Plan(genesis_time, slot_ms, epochs, last_epoch=4, incidents={24: NO_BLOCK}, exiting_validator=0)
+
+
+def same_epoch(genesis_time: int, slot_ms: int) -> Plan:
+    """The chain passes from Fulu straight to Heze."""
+    epochs = {fulu: 0, gloas: 2, heze: 2}
+    return Plan(genesis_time, slot_ms, epochs, last_epoch=3, incidents={}, exiting_validator=0)
 
 
 def payload_lacking(genesis_time: int, slot_ms: int) -> Plan:
     """One beacon node builds blocks that leave out their parent's payload. The fork choice would drop such a block."""
-    incidents = dict.fromkeys(range(10, 19), PAYLOAD_LACKING)
-    return Plan(genesis_time, slot_ms, fork_epoch=1, last_epoch=2, incidents=incidents, exiting_validator=None)
+    incidents = dict.fromkeys(range(10, 23), PAYLOAD_LACKING)
+    epochs = {fulu: 0, gloas: 1, heze: 2}
+    return Plan(genesis_time, slot_ms, epochs, last_epoch=2, incidents=incidents, exiting_validator=None)
 
 
-PLANS = {"across-the-fork": across_the_fork, "payload-lacking": payload_lacking}
+PLANS = {
+    "across-the-forks": across_the_forks,
+    "one-epoch-apart": one_epoch_apart,
+    "same-epoch": same_epoch,
+    "payload-lacking": payload_lacking,
+}

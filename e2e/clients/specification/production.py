@@ -9,7 +9,7 @@ from typing import Any
 from chain import BUILDER_KEY, BuiltPayload, Chain, count_bits
 from encoding import Refused
 from eth_consensus_specs.utils import bls
-from forks import SLOTS_PER_EPOCH, fulu, gloas, root_of
+from forks import SLOTS_PER_EPOCH, fulu, gloas, heze, root_of
 from plan import BID, NO_BLOCK, WITHHELD
 
 BID_GWEI = 50_000_000
@@ -35,14 +35,16 @@ def produce_fulu(chain: Chain, order: Order) -> Any:
     recipient = chain.pools.fee_recipients.get(int(block.proposer_index), bytes(20))
     payload = make_payload(fulu, state, state.latest_execution_payload_header.block_hash, recipient, order.node)
     payload.withdrawals = type(payload.withdrawals)(data=list(fulu.get_expected_withdrawals(state).withdrawals))
+    payload.block_hash = fulu.sha256(payload.encode_bytes())
     block.body.execution_payload = payload
     set_state_root(fulu, block, state)
     return block
 
 
-def produce_gloas(chain: Chain, order: Order, wants_bids: bool) -> tuple[Any, Any]:
-    """A block and its envelope. The envelope is None if the builder's bid has won."""
+def produce_with_bid(chain: Chain, order: Order, wants_bids: bool) -> tuple[Any, Any]:
+    """A block of Gloas or a later fork, and its envelope. The envelope is None if the builder's bid has won."""
     slot = order.slot
+    spec = chain.spec_at(slot)
     incident = chain.plan.incidents.get(slot)
     if incident == NO_BLOCK:
         raise Refused(500, "no block in this slot")
@@ -53,11 +55,14 @@ def produce_gloas(chain: Chain, order: Order, wants_bids: bool) -> tuple[Any, An
 
     parent_hash = state.latest_block_hash
     has_parents_payload = not chain.plan.lacks_payload(order.node, slot)
-    if has_parents_payload and gloas.should_build_on_full(chain.store, head, gloas.Slot(slot)):
+    if has_parents_payload and spec.should_build_on_full(chain.store, head, spec.Slot(slot)):
         parent_hash = state.latest_execution_payload_bid.block_hash
-        block.body.parent_execution_requests = chain.store.payloads[head.root].execution_requests
+        # The first block of a fork carries its parent's requests in the new container.
+        parents = chain.store.payloads[head.root].execution_requests
+        fields = {name: getattr(parents, name) for name in type(parents).model_fields}
+        block.body.parent_execution_requests = spec.ExecutionRequests(**fields)
 
-    dependent_root = gloas.get_shuffling_dependent_root(chain.store, head.root, gloas.Epoch(slot // SLOTS_PER_EPOCH))
+    dependent_root = spec.get_shuffling_dependent_root(chain.store, head.root, spec.Epoch(slot // SLOTS_PER_EPOCH))
     preferences = chain.pools.preferences.get((slot, dependent_root))
     recipient = chain.pools.fee_recipients.get(int(block.proposer_index), bytes(20))
     if preferences is not None:
@@ -66,41 +71,41 @@ def produce_gloas(chain: Chain, order: Order, wants_bids: bool) -> tuple[Any, An
         incident in (BID, WITHHELD)
         and wants_bids
         and preferences is not None
-        and gloas.is_active_builder(state, gloas.BuilderIndex(0))
+        and spec.is_active_builder(state, spec.BuilderIndex(0))
     )
 
     if builder_wins:
-        payload = make_payload(gloas, state, parent_hash, BUILDER_ADDRESS, BUILDER_NUMBER)
+        payload = make_payload(spec, state, parent_hash, BUILDER_ADDRESS, BUILDER_NUMBER)
         blobs = []
     else:
-        payload = make_payload(gloas, state, parent_hash, recipient, order.node)
+        payload = make_payload(spec, state, parent_hash, recipient, order.node)
         blobs = [bytes([0, slot, order.node, 7]) * 32768] if slot % 2 else []
     payload.slot_number = slot
     payload.block_access_list = type(payload.block_access_list).decode_bytes(b"\xc0" * 70)
-    requests = gloas.ExecutionRequests()
-    # No builder has this key. The request only fills the container.
-    requests.builder_exits.append(gloas.BuilderExitRequest(pubkey=bytes([slot]) * 48))
+    payload.withdrawals = expected_withdrawals(spec, state, parent_hash, block.body.parent_execution_requests)
+    requests = make_requests(spec, slot)
+    payload.block_hash = spec.compute_execution_block_hash(payload, head.root, requests)
 
-    bid = gloas.ExecutionPayloadBid(
+    bid = spec.ExecutionPayloadBid(
         parent_block_hash=parent_hash,
         parent_block_root=head.root,
         block_hash=payload.block_hash,
         prev_randao=payload.prev_randao,
         fee_recipient=recipient,
         gas_limit=payload.gas_limit,
-        builder_index=0 if builder_wins else gloas.BUILDER_INDEX_SELF_BUILD,
+        builder_index=0 if builder_wins else spec.BUILDER_INDEX_SELF_BUILD,
         slot=slot,
         value=BID_GWEI if builder_wins else 0,
         execution_requests_root=root_of(requests),
-        blob_kzg_commitments=gloas.BlobKZGCommitments(data=[bytes([slot, order.node]) * 24 for _ in blobs]),
+        blob_kzg_commitments=spec.BlobKZGCommitments(data=[bytes([slot, order.node]) * 24 for _ in blobs]),
     )
     signature = bls.G2_POINT_AT_INFINITY
     if builder_wins:
-        signature = gloas.get_execution_payload_bid_signature(state, bid, BUILDER_KEY)
-    block.body.signed_execution_payload_bid = gloas.SignedExecutionPayloadBid(message=bid, signature=signature)
-    payload.withdrawals = set_state_root(gloas, block, state).payload_expected_withdrawals
+        signature = spec.get_execution_payload_bid_signature(state, bid, BUILDER_KEY)
+    block.body.signed_execution_payload_bid = spec.SignedExecutionPayloadBid(message=bid, signature=signature)
+    set_state_root(spec, block, state)
 
-    envelope = gloas.ExecutionPayloadEnvelope(
+    envelope = spec.ExecutionPayloadEnvelope(
         payload=payload,
         execution_requests=requests,
         builder_index=bid.builder_index,
@@ -115,17 +120,44 @@ def produce_gloas(chain: Chain, order: Order, wants_bids: bool) -> tuple[Any, An
     return block, envelope
 
 
+def expected_withdrawals(spec: Any, state: Any, parent_hash: bytes, parent_requests: Any) -> Any:
+    """A payload that skips its parent's payload has to repeat that payload's withdrawals."""
+    state = state.copy()
+    if parent_hash == state.latest_execution_payload_bid.block_hash:
+        spec.apply_parent_execution_payload(state, parent_requests)
+        spec.process_withdrawals(state)
+    return state.payload_expected_withdrawals
+
+
+def make_requests(spec: Any, slot: int) -> Any:
+    """No builder or validator has these keys. The requests only fill the containers."""
+    key = bytes([slot]) * 48
+    requests = spec.ExecutionRequests()
+    requests.builder_exits.append(spec.BuilderExitRequest(pubkey=key))
+    if spec is heze:
+        requests.validator_pq_registrations.append(
+            heze.ValidatorPQRegistrationRequest(validator_pubkey=key, pq_data=bytes(range(80)), sweep_threshold=2048)
+        )
+        requests.builder_pq_registrations.append(
+            heze.BuilderPQRegistrationRequest(builder_pubkey=key, pq_data=bytes(range(40)))
+        )
+    return requests
+
+
 def begin_block(chain: Chain, order: Order, state: Any) -> Any:
-    """A block on the head, with the parts that both forks have."""
+    """A block on the head, with the parts that all forks have."""
     slot = order.slot
     spec = chain.spec_at(slot)
     parent = chain.head().root
     block = spec.BeaconBlock(slot=slot, proposer_index=spec.get_beacon_proposer_index(state), parent_root=parent)
     block.body.randao_reveal = order.randao_reveal
     block.body.graffiti = order.graffiti
-    block.body.eth1_data = state.eth1_data
+    if spec is not heze:
+        block.body.eth1_data = state.eth1_data
 
     for earlier in range(max(slot - 4, 0), slot):
+        if not can_verify(chain, state, earlier):
+            continue
         for aggregate in chain.pools.best_aggregates(earlier):
             if root_of(aggregate.data) + bytes(aggregate.signature) not in chain.included_aggregates:
                 block.body.attestations.append(chain.aggregate_for_slot(aggregate, slot))
@@ -136,11 +168,18 @@ def begin_block(chain: Chain, order: Order, state: Any) -> Any:
 
     by_size = sorted(chain.pools.contributions[slot - 1, parent], key=lambda each: count_bits(each.aggregation_bits))
     largest = {contribution.subcommittee_index: contribution for contribution in by_size}
-    if largest:
+    if largest and can_verify(chain, state, slot - 1):
         spec.process_sync_committee_contributions(block, list(largest.values()))
     else:
         block.body.sync_aggregate.sync_committee_signature = bls.G2_POINT_AT_INFINITY
     return block
+
+
+def can_verify(chain: Chain, state: Any, slot: int) -> bool:
+    """A state has only two fork versions. After two forks in one epoch, no block can include a message from before them."""
+    spec = chain.spec_at(slot)
+    version = spec.compute_fork_version(spec.Epoch(slot // SLOTS_PER_EPOCH))
+    return version in (state.fork.previous_version, state.fork.current_version)
 
 
 def add_payload_attestations(chain: Chain, block: Any, state: Any) -> None:
@@ -161,7 +200,7 @@ def add_payload_attestations(chain: Chain, block: Any, state: Any) -> None:
 
 
 def make_payload(spec: Any, state: Any, parent_hash: bytes, recipient: bytes, maker: int) -> Any:
-    """Each maker gets another payload, as real beacon nodes do."""
+    """Each maker gets another payload, as real beacon nodes do. The caller sets the block hash."""
     payload = spec.ExecutionPayload(
         parent_hash=parent_hash,
         fee_recipient=recipient,
@@ -170,14 +209,13 @@ def make_payload(spec: Any, state: Any, parent_hash: bytes, recipient: bytes, ma
         gas_limit=60_000_000,
         gas_used=21_000,
         timestamp=spec.compute_time_at_slot(state.genesis_time, state.slot),
-        block_hash=spec.sha256(bytes(parent_hash) + f"{state.slot} {maker}".encode()),
     )
     payload.transactions.append(spec.Transaction.decode_bytes(bytes([2, maker]) * 150))
     return payload
 
 
-def set_state_root(spec: Any, block: Any, state: Any) -> Any:
-    """Returns the state after the block. The judge checks the signatures when the block comes back."""
+def set_state_root(spec: Any, block: Any, state: Any) -> None:
+    """The judge checks the signatures when the block comes back."""
     state = state.copy()
     bls.bls_active = False
     try:
@@ -185,4 +223,3 @@ def set_state_root(spec: Any, block: Any, state: Any) -> Any:
     finally:
         bls.bls_active = True
     block.state_root = root_of(state)
-    return state

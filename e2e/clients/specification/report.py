@@ -5,7 +5,7 @@ from collections import Counter
 
 import duties
 from chain import Chain
-from forks import SLOTS_PER_EPOCH, gloas
+from forks import SLOTS_PER_EPOCH, SPECS, fulu, gloas
 from judge import ACCEPTED, IGNORED
 from plan import BID, NO_BLOCK, WITHHELD
 from server import Site
@@ -25,7 +25,7 @@ def signers_due(chain: Chain, slot: int) -> dict[str, set]:
     }
     if chain.plan.incidents.get(slot) != NO_BLOCK:
         due["block"] = {proposer}
-    if slot < chain.plan.fork_slot:
+    if chain.spec_at(slot) is fulu:
         return due
     due["preferences"] = {proposer}
     block = chain.block_in(slot)
@@ -36,7 +36,7 @@ def signers_due(chain: Chain, slot: int) -> dict[str, set]:
     return due
 
 
-def count_duties(site: Site, fork: str, slots: range) -> list[str]:
+def count_duties(site: Site, fork: str, slots: list[int]) -> list[str]:
     """Prints a line for each kind of duty, and returns the failures."""
     due: dict[str, set] = {}
     for slot in slots:
@@ -96,8 +96,10 @@ def check_messages(site: Site) -> list[str]:
 def print_report(site: Site) -> bool:
     """Returns whether the run has passed. The nodes start in epoch 0, so that epoch does not count."""
     plan = site.chain.plan
-    failures = count_duties(site, "Fulu", range(SLOTS_PER_EPOCH, plan.fork_slot))
-    failures += count_duties(site, "Gloas", range(plan.fork_slot, plan.end_slot))
+    failures = []
+    for spec in SPECS:
+        slots = [slot for slot in range(SLOTS_PER_EPOCH, plan.end_slot) if plan.spec_at(slot) is spec]
+        failures += count_duties(site, spec.fork.title(), slots)
     failures += check_chain(site.chain)
     failures += check_messages(site)
     if site.unknown_routes:

@@ -14,7 +14,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from chain import Chain, now_ms
 from encoding import Refused, to_json
-from forks import fulu, gloas
+from forks import SPECS
 from judge import Judge
 
 
@@ -56,7 +56,15 @@ class Request:
         return json.loads(self.body)
 
     def named_fork(self) -> Any:
-        return {"fulu": fulu, "gloas": gloas}[self.headers["Eth-Consensus-Version"]]
+        return {spec.fork: spec for spec in SPECS}[self.headers["Eth-Consensus-Version"]]
+
+    def require_fork_of(self, slot: int, what: str) -> None:
+        """Fails the run unless the request's header names the fork of this slot."""
+        named, expected = self.named_fork(), self.chain.spec_at(slot)
+        if named is not expected:
+            message = f"the header names {named.fork} for a slot of {expected.fork}"
+            self.site.faults[f"{what}: {message}"] += 1
+            raise Refused(400, message)
 
 
 @dataclass(frozen=True)

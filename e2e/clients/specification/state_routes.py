@@ -5,7 +5,7 @@ from typing import Any
 import duties
 from chain import Chain
 from encoding import Refused, chunks, from_hex, to_json
-from forks import SLOTS_PER_EPOCH, gloas
+from forks import SLOTS_PER_EPOCH, gloas, heze
 from server import Request, route
 
 
@@ -45,8 +45,8 @@ def find_state(chain: Chain, name: str) -> Any:
 
 @route("GET", "v1/config/spec")
 def configuration(_request: Request) -> dict:
-    preset = {name: value for name, value in vars(gloas).items() if name.isupper() and isinstance(value, int | bytes)}
-    return {"data": {**preset, **gloas.config._asdict(), "CONFIG_NAME": "specification"}}
+    preset = {name: value for name, value in vars(heze).items() if name.isupper() and isinstance(value, int | bytes)}
+    return {"data": {**preset, **heze.config._asdict(), "CONFIG_NAME": "specification"}}
 
 
 @route("GET", "v1/beacon/genesis")
@@ -108,7 +108,8 @@ def envelope(request: Request, name: str) -> dict:
     root = find_block_root(request.chain, name)
     if root not in request.chain.envelopes:
         raise Refused(404, "no such envelope")
-    return found(request.chain.envelopes[root], version="gloas")
+    signed = request.chain.envelopes[root]
+    return found(signed, version=request.chain.spec_at(signed.message.payload.slot_number).fork)
 
 
 @route("GET POST", r"v1/beacon/states/(\w+)/validators")

@@ -86,7 +86,9 @@ def block(request: Request) -> None:
     data = request.body
     if spec is fulu:
         data, _proofs, _blobs = split_fields(data, 3)
-    request.site.judge.on_block(spec.SignedBeaconBlock.decode_bytes(data), request.came_ms)
+    signed = spec.SignedBeaconBlock.decode_bytes(data)
+    request.require_fork_of(signed.message.slot, "block")
+    request.site.judge.on_block(signed, request.came_ms)
 
 
 @route("POST", "v1/beacon/execution_payload_envelopes")
@@ -97,6 +99,7 @@ def envelope(request: Request) -> None:
         data, proofs, blobs = split_fields(data, 3)
         blob_data = (chunks(blobs, BLOB_BYTES), chunks(proofs, PROOF_BYTES))
     signed = request.named_fork().SignedExecutionPayloadEnvelope.decode_bytes(data)
+    request.require_fork_of(signed.message.payload.slot_number, "envelope")
     request.site.judge.on_envelope(signed, blob_data, request.node, request.came_ms)
 
 
@@ -106,7 +109,13 @@ def fee_recipients(request: Request) -> None:
         request.chain.pools.fee_recipients[int(entry["validator_index"])] = from_hex(entry["fee_recipient"])
 
 
+@route("POST", "v1/validator/builder_preferences")
+def builder_preferences(request: Request) -> None:
+    for entry in request.json():
+        request.require_fork_of(int(entry["auth"]["message"]["slot"]), "builder preferences")
+
+
 @route("POST", "v1/validator/(?:beacon|sync)_committee_subscriptions")
-@route("POST", "v1/validator/(?:register_validator|builder_preferences)")
+@route("POST", "v1/validator/register_validator")
 def ignore(_request: Request) -> None:
     """The chain has no subnets and no relays."""
