@@ -37,6 +37,7 @@ after_charon() {
 with_eth_docker() {
   mkdir "$dir/2/.eth"
   cp "$project/packaging/eth-docker/phalanx.yml" "$dir/2/compose.yaml"
+  install "$project/packaging/eth-docker/phalanx.sh" "$dir/2/.eth"
   cp "$project/packaging/eth-docker/phalanx.env" "$dir/2/.env.phalanx"
   printf 'COMPOSE_PROJECT_NAME=eth-docker\nNETWORK=rehearsal\nCL_NODE=%s\n' "$(beacon_nodes_of 2)" >"$dir/2/.env"
   printf '#!/bin/sh\nshift && exec docker compose "$@"\n' | install /dev/stdin "$dir/2/ethd"

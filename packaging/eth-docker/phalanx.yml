@@ -14,8 +14,13 @@ services:
     # Your own settings. `ethd update` drops from .env every variable that eth-docker does not know.
     env_file: .env.phalanx
     environment:
+      # phalanx.sh derives the node's builder settings from these four and PHALANX_BUILDER_API.
+      EPBS_BUILD_FACTOR: ${EPBS_BUILD_FACTOR:-}
+      EPBS_BUILDER_URLS: ${EPBS_BUILDER_URLS:-}
+      EPBS_MIN_BID: ${EPBS_MIN_BID:-}
+      MEV_BOOST: ${MEV_BOOST:-false}
       PHALANX_BEACON_NODE_ENDPOINTS: ${CL_NODE:-http://consensus:5052}
-      PHALANX_BUILDER_API: ${MEV_BOOST:-false}
+      PHALANX_BUILDER_API: ${EPBS_BUILDERS:-false}
       PHALANX_LOG_LEVEL: ${LOG_LEVEL:-info}
       PHALANX_MONITORING_ADDRESS: 0.0.0.0:3620
       PHALANX_NETWORK: ${NETWORK}
@@ -29,6 +34,12 @@ services:
       - phalanx_data:/var/lib/phalanx
       - phalanx_passphrase:/var/lib/phalanx-passphrase
       - /etc/localtime:/etc/localtime:ro
+      - type: bind
+        source: ./.eth/phalanx.sh
+        target: /usr/local/bin/phalanx
+        read_only: true
+        # If the script is missing, fail instead of mounting an empty directory.
+        bind: {create_host_path: false}
     labels:
       logs.collect: "true"
       metrics.instance: phalanx
