@@ -59,7 +59,7 @@ pub(crate) fn peer_message_seeds() -> Vec<Vec<u8>> {
         needs_full_blocks: true,
         has_slow_lines: false,
         is_leaving: false,
-        next_in_ms: None,
+        next_in_ms: 0,
         sent_at: Time(5),
         echo: Some(Time(-1)),
     };

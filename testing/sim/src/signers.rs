@@ -1,5 +1,5 @@
 //! Worlds with long outages, with or without a second signer. Each runs twice: with nodes that watch the chain, and with nodes that do not,
-//! like Charon and Phalanx 0.8.0.
+//! like Charon.
 //!
 //! Without a second signer, no node may brake, and watching may cost only the waits that docs/protocol/second-signer.md lists. With one,
 //! the cluster must stay silent or brake, and it must fail to do so without watching.

@@ -51,6 +51,8 @@ pub struct Definition {
     pub target_gas_limit: u64,
     /// Whether validators have compounding (0x02) withdrawal credentials (file format v1.10 and later).
     pub compounding: bool,
+    /// The builders that the cluster starts with, hashed as written (v1.12 and later). A URL may contain a password.
+    pub builder_urls: Vec<String>,
     /// The stored hash of the configuration that operators sign: all fields except ENRs and signatures.
     pub config_hash: Root,
     /// The stored hash of the whole definition, including ENRs and signatures.

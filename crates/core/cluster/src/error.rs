@@ -190,7 +190,7 @@ impl Explain for Error {
             }
             Error::Text { file, problem } => problem.explain().within(format!("cannot read the {file}")),
             Error::UnknownVersion(version) => {
-                Explanation::new(format!("unknown cluster file version \"{}\" (supported: v1.0.0 to v1.11.0)", shown(version)))
+                Explanation::new(format!("unknown cluster file version \"{}\" (supported: v1.0.0 to v1.12.0)", shown(version)))
                     .help("upgrade Phalanx if the file uses a newer version")
             }
             Error::Field { field, expected } => {

@@ -35,14 +35,16 @@ pub enum FormatVersion {
     /// Allows each wallet signature field of a cluster definition to hold several signatures, for smart-contract wallets with several
     /// owners.
     V1_11,
+    /// Adds the builders that the cluster starts with.
+    V1_12,
 }
 
 use FormatVersion::*;
 
 impl FormatVersion {
     /// Every version, oldest first.
-    pub const ALL: [FormatVersion; 12] =
-        [V1_0, V1_1, V1_2, V1_3, V1_4, V1_5, V1_6, V1_7, V1_8, V1_9, V1_10, V1_11];
+    pub const ALL: [FormatVersion; 13] =
+        [V1_0, V1_1, V1_2, V1_3, V1_4, V1_5, V1_6, V1_7, V1_8, V1_9, V1_10, V1_11, V1_12];
 
     /// The version as files write it, such as `v1.10.0`.
     pub const fn as_str(self) -> &'static str {
@@ -59,6 +61,7 @@ impl FormatVersion {
             V1_9 => "v1.9.0",
             V1_10 => "v1.10.0",
             V1_11 => "v1.11.0",
+            V1_12 => "v1.12.0",
         }
     }
 }

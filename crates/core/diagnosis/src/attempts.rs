@@ -15,7 +15,7 @@ use eth::Slot;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::gloas::Gap;
+use crate::forks::Gap;
 use crate::history::Stall;
 
 /// The maximum number of stored success or failure records. There is one for each component and task, such as a beacon node building a

@@ -33,8 +33,11 @@ pub fn is_proven_able(position: usize, facts: &Facts, verdict: &Verdict) -> bool
 /// A true result alone is not enough to resolve an alert. The caller must also check that the problem is missing from the current
 /// diagnosis.
 pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> bool {
-    // The brake hides other problems.
-    if facts.nodes[facts.me].is_too_new_to_assess || facts.readiness == Readiness::Brake {
+    // The brake and an unsupported fork hide other problems.
+    if facts.nodes[facts.me].is_too_new_to_assess
+        || facts.readiness == Readiness::Brake
+        || facts.is_fork_unsupported()
+    {
         return false;
     }
     // So does a present problem with a remembered failure.
@@ -89,7 +92,7 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
         Subject::BuilderSetting => facts.lacks_builder_setting == Some(false),
         Subject::Permissions => facts.exposed_secrets.is_some(),
         Subject::Disk => facts.free_bytes.is_some(),
-        Subject::Gloas => !facts.is_gloas_test_pending,
+        Subject::ForkReadiness => !facts.is_fork_test_pending,
         // The warning also disappears once the key shares have expired, but that is no recovery.
         Subject::SharesEnd => facts.readiness != Readiness::SharesExpired,
         Subject::Risk(Risk::OtherClient) => facts.readiness.is_ready(),
@@ -158,7 +161,7 @@ mod tests {
             (Subject::Finality, &[|facts| facts.epochs_without_finality = 0]),
             (Subject::Degradation(Degradation::Events(0)), &[BEACON_NODE_DOWN]),
             (Subject::Disk, &[|facts| facts.free_bytes = None]),
-            (Subject::Gloas, &[|facts| facts.is_gloas_test_pending = true]),
+            (Subject::ForkReadiness, &[|facts| facts.is_fork_test_pending = true]),
             (Subject::SharesEnd, &[|facts| facts.readiness = Readiness::SharesExpired]),
             (Subject::Risk(Risk::OtherClient), &[|facts| facts.readiness = Readiness::DoppelgangerCheck]),
             (WATERMARKS, &[RESTARTED]),

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::{GroupKey, OperatorName};
 use duty::beacon_nodes::Condition;
 use duty::{BrakeCauses, DutyKind, Evidence, GapWait, Reason, StartCheck};
-use eth::{Difference, Epoch, Slot};
+use eth::{Difference, Epoch, Fork, Slot};
 use qbft::PeerIndex;
 pub use reconfiguration::BackupNeed;
 use reconfiguration::lifecycle::PeerLock;
@@ -25,7 +25,7 @@ pub use self::money::{BookedBlock, BrokenTrust};
 pub use self::stages::Stages;
 pub use self::ways::{Move, Way, Ways};
 use crate::attempts::{Component, Fault, Work};
-use crate::gloas::{Gap, GapKinds};
+use crate::forks::{ForkDates, Gap, GapKinds};
 use crate::history::Stall;
 use crate::readiness::Readiness;
 use crate::rewards::Earning;
@@ -117,23 +117,17 @@ pub struct Facts {
     /// The age, in slots, of the latest block that any of the cluster's beacon nodes has.
     pub slots_without_block: u64,
 
-    /// The start of the Gloas fork, in Unix seconds. `None` until the beacon nodes schedule it.
-    pub gloas_begins: Option<u64>,
-    /// The Gloas fork date that is built into this release, in Unix seconds. Set only if the beacon nodes seem outdated: they schedule no
-    /// Gloas fork, or schedule it before this date.
-    ///
-    /// `None` if they schedule it for this date or later, since a later date is taken as a postponement.
-    pub gloas_announced: Option<u64>,
-    /// True if all tests of whether this node's setup is ready for the Gloas fork have run and passed. They cover its beacon nodes,
+    pub forks: ForkDates,
+    /// True if all tests of whether this node's setup is ready for the forks have run and passed. They cover its beacon nodes,
     /// validator client, remote signers, builders and execution client.
-    pub has_passed_gloas_tests: bool,
-    /// True if any test of whether this node's setup is ready for the Gloas fork has no result yet.
-    pub is_gloas_test_pending: bool,
-    /// Why the first Gloas readiness test that has not passed has no result, or none that `gloas_gaps` shows.
-    pub gloas_doubt: Option<crate::words::Advice>,
-    /// The ways in which this node's setup is not ready for the Gloas fork, such as a remote signer that refuses the new message types.
+    pub has_passed_fork_tests: bool,
+    /// True if any test of whether this node's setup is ready for the forks has no result yet.
+    pub is_fork_test_pending: bool,
+    /// Why the first fork readiness test that has not passed has no result, or none that `fork_gaps` shows.
+    pub fork_doubt: Option<crate::words::Advice>,
+    /// The ways in which this node's setup is not ready for the forks, such as a remote signer that refuses the new message types.
     /// Also lists the requirements that could not be tested.
-    pub gloas_gaps: Vec<Gap>,
+    pub fork_gaps: Vec<Gap>,
     /// True if this node accepts builder blocks, but has no list of builders to request bids from after Gloas.
     pub are_builders_unlisted: bool,
     /// True if most peers use builders, but this node does not because `builder-api` is unset. `None` until enough peers have reported.
@@ -180,6 +174,11 @@ pub struct Facts {
 }
 
 impl Facts {
+    /// Whether the chain has reached a fork that this release does not support.
+    pub fn is_fork_unsupported(&self) -> bool {
+        self.forks.is_unsupported_at(self.now)
+    }
+
     /// Returns the results of the finished duties of this kind, latest first.
     pub(crate) fn tallies(&self, kind: DutyKind) -> &[Tally] {
         match kind {
@@ -345,11 +344,13 @@ pub struct NodeFacts {
     pub lacks_second_client: bool,
     /// True if the peer reports that it runs Charon, instead of Phalanx.
     pub runs_charon: bool,
-    /// Which kinds of this operator's components, such as beacon node or remote signer, failed a Gloas readiness test or could not be
+    /// Which kinds of this operator's components, such as beacon node or remote signer, failed a fork readiness test or could not be
     /// tested. Set only for a peer, from that peer's own report.
-    pub gloas_gaps: GapKinds,
-    /// True if the fork schedule that the peer reports ends before Gloas.
-    pub lacks_gloas: bool,
+    pub fork_gaps: GapKinds,
+    /// The first scheduled fork that comes after the end of the peer's fork schedule.
+    pub unscheduled_fork: Option<Fork>,
+    /// The first scheduled fork that the peer's release of Phalanx does not support.
+    pub unsupported_fork: Option<Fork>,
     /// The condition of the node's healthiest beacon node, if it has reported one.
     pub beacon_node: Option<Condition>,
     /// For each recent slot, latest first: whether the node described here signed that slot's attestations. Omits slots in which no node

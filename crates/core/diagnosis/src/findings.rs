@@ -4,7 +4,7 @@
 mod beacon_nodes;
 pub(crate) mod bottleneck;
 mod failures;
-mod gloas;
+mod forks;
 mod income;
 mod lido;
 mod own_node;
@@ -16,8 +16,8 @@ mod tasks;
 
 pub use self::beacon_nodes::fork_dissent_text;
 pub use self::failures::remembered;
-pub use self::gloas::gap_names;
-pub(crate) use self::gloas::{fork_doubt, fork_readiness};
+pub use self::forks::gap_names;
+pub(crate) use self::forks::{fork_doubt, fork_readiness};
 pub use self::income::of_loss;
 pub(crate) use self::income::sum;
 pub use self::lido::of_lido_fees;
@@ -38,6 +38,7 @@ pub(crate) fn problems(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     problems.extend(own_node::brake(facts));
     problems.extend(own_node::slashed(facts));
     problems.extend(risks::of_slashing(facts));
+    problems.extend(forks::unsupported(facts, nodes).filter(|_| facts.is_fork_unsupported()));
     problems.extend(own_node::shares_end(facts));
     problems.extend(own_node::outdated_lock(facts));
     problems.extend(peers::standstill(facts, nodes));
@@ -62,10 +63,10 @@ pub(crate) fn problems(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     problems.extend(income::builders_off(facts));
     problems.extend(income::builder_setting(facts));
     problems.extend(bottleneck::finding(facts, nodes));
-    problems.extend(own_node::fork_ahead(facts));
+    problems.extend(forks::unsupported(facts, nodes).filter(|_| !facts.is_fork_unsupported()));
     problems.extend(beacon_nodes::fork_schedule(facts));
     problems.extend(proposer_config::problem(facts));
-    problems.extend(gloas::findings(facts));
+    problems.extend(forks::findings(facts));
     problems.extend(risks::others(facts));
     problems.extend(risks::exits(facts));
     problems.extend(failures::shown(facts, nodes));
@@ -81,8 +82,18 @@ pub(crate) fn problems(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
 fn drop_what_a_stop_explains(problems: &mut Vec<Finding>, facts: &Facts, nodes: &Nodes) {
     // The cluster has gone on without these key shares, so what this node sees of its peers says nothing.
     if facts.readiness == Readiness::SharesExpired || facts.shares.is_fetching() {
-        problems
-            .retain(|finding| matches!(finding.key, Subject::Slashed | Subject::NotReady | Subject::Disk));
+        problems.retain(|finding| {
+            matches!(finding.key, Subject::Slashed | Subject::NotReady | Subject::Disk | Subject::Fork)
+        });
+    }
+    // The node can judge neither the chain nor its peers' work. What threatens the stake or the node's files still counts.
+    if facts.is_fork_unsupported() {
+        let threats: Vec<Finding> = risks::of_slashing(facts).collect();
+        problems.retain(|finding| match finding.key {
+            Subject::Fork | Subject::Brake | Subject::Slashed | Subject::Disk | Subject::ForkSchedule => true,
+            Subject::NotReady => facts.readiness == Readiness::SharesExpired,
+            _ => threats.contains(finding),
+        });
     }
     // The peers have stopped for the same reason, and that needs no repair. Whatever else is wrong still does.
     if facts.readiness == Readiness::Brake {

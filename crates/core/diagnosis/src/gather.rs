@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use cluster::{OperatorName, Roster};
 use duty::beacon_nodes::{Condition, Overview};
 use duty::{DutyKind, Reason, Time};
-use eth::{Epoch, Slot, Spec};
+use eth::{Epoch, ScheduledFork, Slot, Spec};
 use qbft::PeerIndex;
 use wire::charon::Ability;
 
 use crate::attempts::{Attempt, Component};
 use crate::exits;
 use crate::facts::{Age, Blocker, Facts, Failure, Isolation, LidoFacts, NodeFacts, Stages, Tally, Wait};
+use crate::forks::{self, ForkDates};
 use crate::history::{History, KEPT_ATTESTATIONS, KINDS, Steps};
 use crate::identity::Identity;
 use crate::observations::Observations;
@@ -116,12 +117,11 @@ impl Facts {
             fork_dissent: observed.fork_dissent.clone(),
             epochs_without_finality: moment.epochs_without_finality(),
             slots_without_block: latest_head.map_or(0, |head| slot.0.saturating_sub(head.0)),
-            gloas_begins: crate::gloas::begins(spec),
-            gloas_announced: crate::gloas::missed_announcement(spec),
-            has_passed_gloas_tests: observed.gloas.have_all_passed(),
-            is_gloas_test_pending: observed.gloas.is_any_pending(),
-            gloas_doubt: observed.gloas.doubt(),
-            gloas_gaps: observed.gloas_gaps(),
+            forks: ForkDates::of(spec),
+            has_passed_fork_tests: observed.forks.have_all_passed(),
+            is_fork_test_pending: observed.forks.is_any_pending(),
+            fork_doubt: observed.forks.doubt(),
+            fork_gaps: observed.fork_gaps(),
             are_builders_unlisted: observed.builders.are_unlisted,
             lacks_builder_setting: observed.builders.is_left_out(identity.peers.len().saturating_sub(1)),
             validators: identity.validators,
@@ -220,11 +220,15 @@ impl Moment<'_> {
             node.is_shutting_down = shutdown.is_some_and(|it| it.started_s == report.started_s);
 
             node.last_fork_epoch = report.last_fork_epoch;
-            node.gloas_gaps = report.gloas_gaps;
-            node.lacks_gloas = report
-                .last_fork_epoch
-                .zip(crate::gloas::first_epoch(spec))
-                .is_some_and(|(last, gloas)| last < gloas);
+            node.fork_gaps = report.fork_gaps;
+            for ScheduledFork { fork, epoch, .. } in forks::to_test(spec, self.epoch()) {
+                if report.last_fork_epoch.is_some_and(|last| last < epoch) {
+                    node.unscheduled_fork.get_or_insert(fork);
+                }
+                if !node.runs_charon && report.latest_fork < fork.number() {
+                    node.unsupported_fork.get_or_insert(fork);
+                }
+            }
         }
         node
     }

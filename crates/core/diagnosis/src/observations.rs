@@ -6,7 +6,7 @@ mod ability;
 mod ability_tests;
 mod blocks;
 mod engine;
-mod gloas;
+mod forks;
 mod heads;
 mod liveness;
 mod outages;
@@ -26,7 +26,7 @@ use eth::Epoch;
 use qbft::PeerIndex;
 use reconfiguration::lifecycle::PeerLock;
 
-pub use self::gloas::{GloasResults, GloasTest};
+pub use self::forks::{ForkResults, ForkTest};
 use self::heads::Heads;
 pub use self::liveness::{Liveness, POLL_INTERVAL};
 use self::outages::Outages;
@@ -36,7 +36,7 @@ pub use self::signing::SigningCoverage;
 use crate::attempts::{Attempts, Fault};
 use crate::exits::Exits;
 use crate::facts::{BackupNeed, BookedBlock, BrokenTrust, BuilderStatus, ForkDissent, OpenedKeystores, Ways};
-use crate::gloas::Gap;
+use crate::forks::Gap;
 use crate::history::History;
 use crate::onsets::Onsets;
 use crate::rewards::Earning;
@@ -234,8 +234,8 @@ pub struct Observations {
     /// operators set that builder's `trusted_gwei` to zero.
     pub broken_trust: Option<BrokenTrust>,
     pub builders: BuilderStatus,
-    /// The results of the tests of whether this node's beacon nodes, signers and builders are ready for the Gloas fork.
-    pub gloas: GloasResults,
+    /// The results of the tests of whether this node's beacon nodes, signers and builders are ready for the forks.
+    pub forks: ForkResults,
     /// When each current problem was first seen.
     pub onsets: Onsets,
 }
@@ -308,10 +308,10 @@ impl Observations {
         self.signers.as_ref().is_some_and(|signers| signers.has_share_of(key))
     }
 
-    /// Returns what may keep this node from earning rewards after the Gloas fork. Each entry is a requirement that a beacon node, signer or
+    /// Returns what may keep this node from earning rewards after a fork. Each entry is a requirement that a beacon node, signer or
     /// other connected program has failed, or that could not be tested.
-    pub fn gloas_gaps(&self) -> Vec<Gap> {
-        let mut gaps = self.gloas.gaps(|position| {
+    pub fn fork_gaps(&self) -> Vec<Gap> {
+        let mut gaps = self.forks.gaps(|position| {
             let own = self.beacon_overview.as_ref().and_then(|overview| overview.local.get(position));
             own.is_some_and(|own| crate::beacon_nodes::next_step(own.report.condition).is_some())
         });

@@ -9,7 +9,7 @@ mod blocks;
 pub mod builders;
 pub mod chain_views;
 mod finding;
-mod gloas;
+mod forks;
 pub mod machine;
 pub mod member;
 pub mod network;
@@ -29,7 +29,7 @@ use self::machine::Machine;
 use self::member::Member;
 use self::network::Port;
 use self::running_node::RunningNode;
-use crate::status::{Finding, Level, Subject, Topic};
+use crate::status::{Finding, Level, Topic};
 use crate::words::sentence;
 
 pub struct Probes {
@@ -70,7 +70,7 @@ impl Probes {
                 self.without_cluster(files.with_step(step))
             }
         };
-        mark_gloas_duplicates(&mut findings);
+        mark_fork_duplicates(&mut findings);
         findings
     }
 
@@ -80,7 +80,7 @@ impl Probes {
         findings.extend(under(Topic::BeaconNodes, self.beacon_nodes.findings(self.now, None)));
         findings
             .extend(under(Topic::Builders, self.builders.findings(self.beacon_nodes.spec.as_ref(), None)));
-        findings.push(gloas::summary(self, None).under(Topic::Gloas));
+        findings.push(forks::summary(self, None).under(Topic::Forks));
         findings.push(self.port.finding(None).under(Topic::Peers));
         findings
     }
@@ -96,9 +96,9 @@ impl Probes {
         findings.push(member.spares(self.beacon_nodes.endpoints.len()).under(Topic::BeaconNodes));
         findings.extend(node.iter().flat_map(|node| node.beacon_node_findings()));
         findings.extend(under(Topic::Builders, self.builders.findings(spec, node)));
-        findings.extend(gloas::findings(member, spec));
+        findings.extend(forks::findings(member, spec));
         findings.extend(under(Topic::Keys, member.signers.findings(member.validators)));
-        findings.push(gloas::summary(self, Some(member)).under(Topic::Gloas));
+        findings.push(forks::summary(self, Some(member)).under(Topic::Forks));
 
         // Such a node has opened no port and met no peer yet.
         if let Some(waiting) = node.and_then(RunningNode::wait) {
@@ -120,14 +120,14 @@ impl Probes {
     }
 }
 
-/// Hides redundant findings about Gloas readiness, so that `phalanx check` lists each problem once. A finding is hidden by setting its
+/// Hides redundant findings about fork readiness, so that `phalanx check` lists each problem once. A finding is hidden by setting its
 /// `is_symptom` flag.
 ///
 /// - If both the command's own checks and the running node report a problem, only the node's finding stays visible.
-/// - If any individual problem is listed, the one-line summary of Gloas readiness is hidden.
-fn mark_gloas_duplicates(findings: &mut [Finding]) {
+/// - If any individual problem is listed, the one-line summary of fork readiness is hidden.
+fn mark_fork_duplicates(findings: &mut [Finding]) {
     let (summaries, gaps): (Vec<_>, Vec<_>) =
-        findings.iter_mut().filter(|it| it.topic == Topic::Gloas).partition(|it| it.title == gloas::SUMMARY);
+        findings.iter_mut().filter(|it| it.topic == Topic::Forks).partition(|it| it.title == forks::SUMMARY);
     for summary in summaries {
         summary.is_symptom |= !gaps.is_empty();
     }
@@ -139,10 +139,10 @@ fn mark_gloas_duplicates(findings: &mut [Finding]) {
     }
 }
 
-/// Sets the topic of each finding to `topic`. `phalanx check` prints one row per topic, such as "Keys" or "Peers". Findings about Gloas
+/// Sets the topic of each finding to `topic`. `phalanx check` prints one row per topic, such as "Keys" or "Peers". Findings about fork
 /// readiness are left unchanged, because they have their own row.
 fn under(topic: Topic, findings: Vec<Finding>) -> impl Iterator<Item = Finding> {
-    findings.into_iter().map(move |it| if it.key == Subject::Gloas { it } else { it.under(topic) })
+    findings.into_iter().map(move |it| if it.topic == Topic::Forks { it } else { it.under(topic) })
 }
 
 /// Returns the failure that `phalanx check` shows if the cluster files prevent the node from starting. `why` is the error message.

@@ -25,7 +25,7 @@ pub fn fixes(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) -> 
     };
     let old = names(&protocol.old_peers).map(|names| {
         format!(
-            "Running Charon or an older Phalanx: {names}. Once they upgrade, the cluster will switch to the fast protocol automatically."
+            "Running Charon: {names}. Once they upgrade, the cluster will switch to the fast protocol automatically."
         )
     });
     let full = names(&protocol.full_block_nodes).map(|names| {

@@ -26,7 +26,7 @@ pub enum Readiness {
     LedgerUnwitnessed = 10,
     /// This node's key shares may no longer sign, because a cluster change has replaced them or removed this operator.
     SharesExpired = 11,
-    /// The chain is in a fork that this release does not know, or whose blocks it cannot sign.
+    /// The chain is in a fork that this release does not know.
     ForkUnknown = 12,
     /// The slashing protection database cannot be written.
     LedgerClosed = 13,
@@ -34,7 +34,7 @@ pub enum Readiness {
     DutiesUnknown = 14,
     /// The clocks of most peers differ from this machine's.
     ClockWrong = 15,
-    /// The node is ready for now, but this release will be unable to sign blocks once an upcoming fork activates.
+    /// The node is ready for now, but this release will stop signing once an upcoming fork activates.
     ForkAhead = 16,
     /// Existing validator keys were split into shares for this cluster, and the node is still checking whether another client signs with
     /// the original keys.
@@ -79,9 +79,11 @@ impl Readiness {
             Readiness::LedgerClosed => {
                 "cannot write to the slashing protection database, so this node is not signing attestations or blocks"
             }
-            Readiness::ForkUnknown => "this release cannot sign blocks for the current fork",
+            Readiness::ForkUnknown => {
+                "this release does not support the current fork, so this node signs nothing"
+            }
             Readiness::ClockWrong => "this machine's clock differs from most peers' by more than a second",
-            Readiness::ForkAhead => "this release cannot sign blocks for the next fork",
+            Readiness::ForkAhead => "this release does not support an upcoming fork",
             Readiness::DutiesUnknown => {
                 "the beacon node is not returning all duties for the current epoch, so some are being missed"
             }

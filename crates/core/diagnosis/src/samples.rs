@@ -10,6 +10,7 @@ use qbft::PeerIndex;
 
 use crate::attempts::{Component, Fault, Work};
 use crate::facts::{Age, Facts, Failure, NodeFacts, Tally, Wait};
+use crate::forks::{ForkDate, ForkDates, UnsupportedFork};
 use crate::readiness::Readiness;
 use crate::validator_status::Stage;
 
@@ -42,6 +43,20 @@ pub fn healthy(nodes: usize) -> Facts {
         stages: [(Stage::Active, None)].into_iter().collect(),
         attestations: vec![tally(9, 1)],
         ..Facts::default()
+    }
+}
+
+/// Returns the dates of a chain with these forks and their starts in Unix seconds.
+pub fn scheduled(forks: &[(Fork, u64)]) -> ForkDates {
+    let scheduled = forks.iter().map(|&(fork, begins)| ForkDate { fork, begins }).collect();
+    ForkDates { scheduled, ..ForkDates::default() }
+}
+
+/// Returns a fork named Izar that begins at this Unix time.
+pub fn unsupported_fork(begins: u64) -> UnsupportedFork {
+    UnsupportedFork {
+        fork: eth::NewerFork { epoch: spec().epoch_of(Slot(begins / 12)), name: "izar".to_owned() },
+        begins,
     }
 }
 

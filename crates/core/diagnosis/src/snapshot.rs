@@ -292,7 +292,7 @@ mod tests {
         );
         let lines = [
             "The cluster is using Charon's protocol.",
-            "Running Charon or an older Phalanx: operator 1 (b), operator 2 (<c>). Once they upgrade, the cluster will switch to the \
+            "Running Charon: operator 1 (b), operator 2 (<c>). Once they upgrade, the cluster will switch to the \
              fast protocol automatically.",
             "Full blocks are required by: operator 0 (a). Blocks with many blobs may be late. They should remove --full-blocks once \
              their validator client can sign blinded blocks.",

@@ -5,6 +5,8 @@ mod consistency;
 #[cfg(test)]
 mod finding_tests;
 #[cfg(test)]
+mod fork_tests;
+#[cfg(test)]
 mod idle_tests;
 #[cfg(test)]
 mod signing_tests;
@@ -16,7 +18,7 @@ use cluster::words::{count, duration};
 
 use crate::facts::{Facts, OpenedKeystores, Wait};
 use crate::findings::{self, bottleneck, sum};
-use crate::gloas::fork_line;
+use crate::forks::{ForkLine, fork_label};
 use crate::losses::is_missed;
 use crate::nodes::{Nodes, in_words, is_unmet};
 use crate::readiness::Readiness;
@@ -69,9 +71,8 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         lines.insert(0, "The validators are still earning: the other nodes are signing".to_owned());
     }
 
-    let gloas = findings::fork_readiness(facts);
-    let gloas_text = fork_line(facts.gloas_begins, facts.gloas_announced, facts.now, gloas);
-    lines.push(format!("Gloas fork: {gloas_text}"));
+    let fork = ForkLine::new(&facts.forks, facts.now, findings::fork_readiness(facts));
+    lines.push(format!("{}: {}", fork_label(&fork.name), fork.text));
 
     Verdict {
         level,
@@ -86,9 +87,10 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         nodes: nodes.all,
         problems,
         tasks,
-        gloas,
-        gloas_text,
-        gloas_help: findings::fork_doubt(facts, gloas).map(|doubt| doubt.sentences()),
+        fork: fork.name,
+        fork_readiness: fork.readiness,
+        fork_text: fork.text,
+        fork_help: findings::fork_doubt(facts, fork.readiness).map(|doubt| doubt.sentences()),
     }
 }
 
@@ -102,6 +104,12 @@ fn is_after_outage(facts: &Facts) -> bool {
 fn is_earning(facts: &Facts, nodes: &Nodes) -> Option<bool> {
     if facts.active == 0 {
         return facts.stages.are_known().then_some(false);
+    }
+
+    // This node no longer follows the duties, which only upgraded peers can do.
+    if facts.is_fork_unsupported() {
+        let is_certain = nodes.able < facts.needed && !nodes.may_others_have_quorum();
+        return is_certain.then_some(false);
     }
 
     let latest = facts.attestations.first();
@@ -225,6 +233,9 @@ fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, problems: &[Finding]) ->
     lines.extend(others.map(|finding| finding.title.clone()));
     lines.dedup();
     lines.extend(facts.stages.lines(facts.now));
+    if facts.is_fork_unsupported() {
+        return lines;
+    }
     for (tallies, noun) in [(&facts.attestations, "attestation"), (&facts.blocks, "block")] {
         let (done, due) = sum(tallies);
         if due > 0 {

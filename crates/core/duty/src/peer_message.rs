@@ -109,8 +109,8 @@ pub struct PeerStatus {
     /// The `sent_at` of the last status that the sender got from the receiver, plus the time for which the sender has held that status. The
     /// receiver subtracts this from the time of arrival to get the round-trip time.
     pub echo: Option<Time>,
-    /// The next status follows within this time. `None` from 0.8.0, which sends one every second and expects the same.
-    pub next_in_ms: Option<u16>,
+    /// The next status follows within this time. Less than a second counts as a second.
+    pub next_in_ms: u16,
 }
 
 impl PeerStatus {
@@ -120,8 +120,8 @@ impl PeerStatus {
 
     /// Returns the time until the next status, if the sender pauses for longer than at the quick pace.
     pub fn pause(&self) -> Option<std::time::Duration> {
-        let ms = self.next_in_ms.filter(|ms| i64::from(*ms) > STATUS_INTERVAL_MS)?;
-        Some(std::time::Duration::from_millis(ms.into()))
+        let is_pausing = i64::from(self.next_in_ms) > STATUS_INTERVAL_MS;
+        is_pausing.then(|| std::time::Duration::from_millis(self.next_in_ms.into()))
     }
 }
 

@@ -130,8 +130,7 @@ impl Presence {
                 && known.failed == status.failed
         };
         let is_new = !peer.status(now).is_some_and(is_same);
-        let pause_ms =
-            status.next_in_ms.map_or(0, i64::from).clamp(STATUS_INTERVAL_MS, self.longest_pause_ms);
+        let pause_ms = i64::from(status.next_in_ms).clamp(STATUS_INTERVAL_MS, self.longest_pause_ms);
         peer.status_expires_at = Some(now.plus_ms(SILENCE_MS + pause_ms - STATUS_INTERVAL_MS));
         peer.status = Some((now, status));
         (peer.has_sent_status, peer.active_without_status_at) = (true, None);
@@ -169,13 +168,12 @@ impl Presence {
         self.speaking(now).count() >= self.needed && self.old(now).next().is_none()
     }
 
-    /// Returns when the first peer's status will expire. `None` unless all `others` vote in `slot`, accept a slow pace, and have been
-    /// measured.
+    /// Returns when the first peer's status will expire. `None` unless all `others` vote in `slot` and have been measured.
     pub(crate) fn are_all_settled_until(&self, others: usize, slot: eth::Slot) -> Option<Time> {
         let settled_until = |peer: &Peer| {
             let (_, status) = peer.status.as_ref()?;
             let is_voting = status.votes_from.is_some_and(|first| first <= slot);
-            let is_settled = is_voting && status.next_in_ms.is_some() && peer.round_trips_ns.len() == SAMPLES;
+            let is_settled = is_voting && peer.round_trips_ns.len() == SAMPLES;
             peer.status_expires_at.filter(|_| is_settled)
         };
         self.peers.values().map(settled_until).min().flatten().filter(|_| self.peers.len() == others)
@@ -329,7 +327,7 @@ mod tests {
             needs_full_blocks: false,
             has_slow_lines: false,
             is_leaving: false,
-            next_in_ms: None,
+            next_in_ms: 0,
             sent_at: Time(0),
             echo: None,
         }
@@ -374,7 +372,7 @@ mod tests {
     fn an_announced_pause_delays_absence_by_at_most_half_a_slot() {
         for (next_in_ms, absent_at) in [(0, 2_500), (1_000, 2_500), (4_000, 5_500), (u16::MAX, 7_500)] {
             let mut presence = with_statuses(3);
-            presence.note_status(PEER, PeerStatus { next_in_ms: Some(next_in_ms), ..ready() }, at(0));
+            presence.note_status(PEER, PeerStatus { next_in_ms, ..ready() }, at(0));
             assert_eq!(
                 [absent_at - 1, absent_at].map(|ms| presence.is_present(PEER, DUTY, at(ms))),
                 [true, false]

@@ -14,6 +14,8 @@ pub enum Reason {
     /// The duty's slot is too far in the future. Most duties are accepted at most one slot ahead of this node's clock.
     TooEarly,
     Expired,
+    /// The duty belongs to a fork that this release does not know.
+    UnknownFork,
     /// The local beacon node did not return the data for the duty, such as attestation data or a block.
     BeaconNodeSilent,
     /// The duty could not be signed: too few peers took part in consensus to agree on its data.
@@ -205,10 +207,11 @@ impl Step {
 
 impl Reason {
     /// Every reason why a duty or request can fail, in declaration order. docs/operate/reasons.md documents them for operators.
-    pub const ALL: [Reason; 70] = [
+    pub const ALL: [Reason; 71] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
+        Reason::UnknownFork,
         Reason::BeaconNodeSilent,
         Reason::Undecided,
         Reason::RandaoIncomplete,
@@ -294,6 +297,7 @@ impl Reason {
             Reason::NotOurDuty
             | Reason::TooEarly
             | Reason::Expired
+            | Reason::UnknownFork
             | Reason::DutiesUnknown
             | Reason::TooManyRequests => Step::Schedule,
             Reason::SelectionsMissing | Reason::NotAnAggregator | Reason::SelectionIncomplete => Step::Select,

@@ -396,8 +396,7 @@ impl Schedule {
     }
 
     fn is_scheduled(&self, window: &Window, duty: Duty) -> bool {
-        // What to sign in a fork that is not known would be a guess.
-        if window.spec().check_known(window.spec().epoch_of(duty.slot)).is_err() {
+        if !window.knows_fork_of(duty) {
             return false;
         }
         match duty.kind {

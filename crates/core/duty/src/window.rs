@@ -3,7 +3,7 @@
 use eth::{Slot, Spec};
 use qbft::Time;
 
-use crate::{Duty, DutyKind};
+use crate::{Duty, DutyKind, Reason};
 
 /// How many epochs beyond the current one a duty may lie, if it is of a kind that is signed in advance. These are selection proofs, exits,
 /// and Gloas's proposer preferences and builder request authorisations.
@@ -128,9 +128,27 @@ impl Window {
         timeout.min(needed.max(after(now, margin)))
     }
 
-    /// Whether state may be kept for the duty: it is neither too far ahead nor expired.
+    /// Whether state may be kept for the duty.
     pub(crate) fn admits(&self, duty: Duty, now: Time) -> bool {
-        !self.is_ahead(duty, now) && now < self.deadline(duty)
+        self.check(duty, now).is_ok()
+    }
+
+    /// Refuses a duty that is too far ahead, has expired, or belongs to an unknown fork.
+    pub(crate) fn check(&self, duty: Duty, now: Time) -> Result<(), Reason> {
+        if self.is_ahead(duty, now) {
+            Err(Reason::TooEarly)
+        } else if now >= self.deadline(duty) {
+            Err(Reason::Expired)
+        } else if !self.knows_fork_of(duty) {
+            Err(Reason::UnknownFork)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// What to sign in an unknown fork would be a guess. An exit has the same domain in every fork (EIP-7044).
+    pub(crate) fn knows_fork_of(&self, duty: Duty) -> bool {
+        duty.kind == DutyKind::Exit || self.spec.check_known(self.spec.epoch_of(duty.slot)).is_ok()
     }
 
     /// Whether the duty is too far in the future to accept (docs/protocol/wire.md 3.3). The limit depends on how early the duty is signed:

@@ -22,11 +22,6 @@ pub struct Query {
     /// The messages that the querying node already has. Maps the ID of a suggested cluster change, and then a message kind, to the indices
     /// of the operators who signed those messages.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
-    /// Always true. Without these two fields, 0.8.0 withholds suggestions of exit files and of builders.
-    #[serde(default)]
-    knows_exit_files: bool,
-    #[serde(default)]
-    knows_builders: bool,
     /// The sender's builder configuration, which includes its copy of the cluster's builder list.
     ///
     /// The receiver adopts the list if it is newer than the receiver's own and enough peers report the same list. If the builders or their
@@ -49,8 +44,6 @@ impl Query {
         Query {
             lock: pool.lock().lock_hash,
             has: pool.entries().into_iter().map(list_messages).collect(),
-            knows_exit_files: true,
-            knows_builders: true,
             builders: None,
         }
     }

@@ -146,7 +146,7 @@ pub enum Message {
     Deposit(DepositMessage, Version),
 }
 
-/// The error for a message that may be signed only after an extra step: a slashing protection check, or the operator's approval.
+/// The error for a message that may be signed only after an extra step, such as a slashing protection check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NeedsAuthorization {
     /// The message is a block or an attestation, so the slashing DB must check and record it first.
@@ -156,6 +156,9 @@ pub enum NeedsAuthorization {
     /// this machine.
     #[error("exits, registrations and deposits can only be signed with the operator's consent")]
     Consent,
+    /// The message belongs to a fork that this release does not know, so its signing root would be a guess.
+    #[error("messages of an unknown fork can only be signed after an upgrade")]
+    Upgrade,
 }
 
 impl SigningOrder {
@@ -164,7 +167,7 @@ impl SigningOrder {
     ///
     /// # Errors
     ///
-    /// A message is a block, an attestation, an exit, a validator registration or a deposit.
+    /// A message is a block, an attestation, an exit, a validator registration or a deposit, or belongs to an unknown fork.
     pub fn unslashable(
         messages: impl IntoIterator<Item = (GroupKey, Message)>,
         spec: &Spec,
@@ -173,6 +176,9 @@ impl SigningOrder {
         let messages = OrderedMessage::all(messages, spec);
         match messages.iter().find_map(|ordered| ordered.message.required_authorization()) {
             Some(missing) => Err(missing),
+            None if messages.iter().any(|ordered| ordered.message.is_of_unknown_fork(spec)) => {
+                Err(NeedsAuthorization::Upgrade)
+            }
             None => Ok(SigningOrder { messages, until }),
         }
     }
@@ -294,6 +300,14 @@ impl Message {
                 | Signed::ProposerPreferences(_)
                 | Signed::BuilderRequest(_),
             ) => None,
+        }
+    }
+
+    fn is_of_unknown_fork(&self, spec: &Spec) -> bool {
+        match self {
+            Message::Duty(signed) => spec.check_known(signed.purpose(spec).1).is_err(),
+            Message::Payload(payload) => spec.check_known(spec.epoch_of(payload.slot())).is_err(),
+            Message::Registration(_) | Message::Deposit(..) => false,
         }
     }
 

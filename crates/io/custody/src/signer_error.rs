@@ -71,10 +71,12 @@ pub enum SignerError {
         /// The delay that the signer requested before the next attempt.
         retry_after: Option<std::time::Duration>,
     },
-    /// The remote signer does not support the message types that the Gloas fork introduces.
-    LacksGloas {
+    /// The remote signer does not support a message of a fork from Gloas on.
+    LacksFork {
         /// The signer's URL.
         signer: String,
+        /// The message's fork.
+        fork: eth::Fork,
         /// The HTTP status code of the signer's response.
         status: u16,
         /// The signer's error message.
@@ -147,14 +149,16 @@ impl Explain for SignerError {
                 "the remote signer {signer} returned status {status} ({message})"
             ))
             .help(status_help(*status, message)),
-            SignerError::LacksGloas { signer, status, message } => Explanation::new(format!(
-                "the remote signer {signer} rejected a Gloas message with status {status} ({message}). After the fork, it would not \
-                 sign payloads, payload attestations or proposer preferences"
+            SignerError::LacksFork { signer, fork, status, message } => Explanation::new(format!(
+                "the remote signer {signer} rejected a {} message with status {status} ({message}). After the fork, it would not \
+                 sign blocks, payloads, payload attestations or proposer preferences",
+                fork.title()
             ))
-            .help(
-                "update it to a release that supports Gloas on this network (for Web3Signer, one whose release notes mention this \
+            .help(format!(
+                "update it to a release that supports {} on this network (for Web3Signer, one whose release notes mention this \
                  network's fork)",
-            ),
+                fork.title()
+            )),
             SignerError::NoSignature { signer, why } => {
                 Explanation::new(format!("the remote signer {signer} did not return a valid signature ({why})"))
                     .help("check that the URL points to a remote signer")
@@ -215,7 +219,7 @@ impl SignerError {
             SignerError::WholeKey { .. } => "signer_whole_key",
             SignerError::SlashingProtection { .. } => "signer_slashing_protection",
             SignerError::Failed { .. } => "signer_failed",
-            SignerError::LacksGloas { .. } => "signer_lacks_gloas",
+            SignerError::LacksFork { .. } => "signer_lacks_gloas",
             SignerError::NoSignature { .. } => "signer_no_signature",
             SignerError::WrongSignature { .. } => "signer_wrong_signature",
             SignerError::NoKeyList { .. } => "signer_no_key_list",

@@ -42,11 +42,8 @@ pub(crate) enum Encoding {
 }
 
 /// The libp2p protocols that send many messages over one long-lived stream, in [`Encoding::Fast`]. Charon does not support them.
-const SHARED: [(Class, &str); 3] = [
-    (Class::Consensus, "/phalanx/consensus/2.0.0"),
-    (Class::Partials, "/phalanx/partials/2.0.0"),
-    (Class::Watermarks, "/phalanx/witness/2.0.0"),
-];
+const SHARED: [(Class, &str); 2] =
+    [(Class::Consensus, "/phalanx/consensus/2.0.0"), (Class::Partials, "/phalanx/partials/2.0.0")];
 
 impl Class {
     /// Every kind of message that the nodes of a running cluster exchange.
@@ -67,7 +64,7 @@ impl Class {
             Class::Partials => "/charon/parsigex/2.0.0",
             Class::PeerInfo => "/charon/peerinfo/2.0.0",
             Class::Priorities => "/charon/priority/2.0.0",
-            Class::Watermarks => "/phalanx/witness/1.0.0",
+            Class::Watermarks => "/phalanx/witness/2.0.0",
             Class::Registrations => "/phalanx/registrations/1.0.0",
         }
     }

@@ -267,12 +267,12 @@ impl Host {
         self.0.local_info.update(|info| info.has_promised = has_promised);
     }
 
-    /// Sets the bitmask that tells peers which of this node's components are not known to be ready for the Gloas fork.
+    /// Sets the bitmask that tells peers which of this node's components are not known to be ready for the forks.
     ///
     /// Bits 0 to 4 mean "not ready" for a beacon node, the validator client, a remote signer, a builder and the execution client, in that
     /// order. Bits 16 to 20 mean "unknown" for the same components.
-    pub fn set_gloas_gaps(&self, bits: u32) {
-        self.0.local_info.update(|info| info.gloas_gaps = bits);
+    pub fn set_fork_gaps(&self, bits: u32) {
+        self.0.local_info.update(|info| info.fork_gaps = bits);
     }
 
     /// Tells the peers that the operator has dismissed a warning about a signing failure, with `phalanx status --dismiss`. The peers then

@@ -58,7 +58,7 @@ impl MessageReceiver {
         let Some(from) = peer_map.index(&peer) else { return };
         let Some(class) = Class::of(&protocol) else { return };
         let _counted = self.decoder.metrics.stream(peer_map.name(from), class, "inbound");
-        let handled = if class.shared_protocol() == Some(protocol) {
+        let handled = if class == Class::Watermarks || class.shared_protocol() == Some(protocol) {
             self.handle_all(from, class, &mut stream, traffic).await
         } else {
             self.handle(from, class, &mut stream).await

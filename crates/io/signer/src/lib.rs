@@ -26,6 +26,6 @@ mod signers;
 
 pub use assignment::{Assignment, VALIDATOR_CLIENT};
 pub use key_table::{KeyTable, TrustedSignature, ValidatorKeys, batch_seed};
-pub use remote::{GloasSupport, RemoteKeys, RemoteSigner, RemoteSignerConfig};
+pub use remote::{ForkSupport, RemoteKeys, RemoteSigner, RemoteSignerConfig};
 pub use share_signer::{ShareSigner, ShareSources};
 pub use signers::Signers;

@@ -1,7 +1,7 @@
 //! A client for remote signers that hold key shares. It uses Ethereum's remote signing API, which Web3Signer implements.
 
 mod connection;
-mod gloas;
+mod fork_support;
 mod request;
 mod trust;
 
@@ -22,7 +22,7 @@ use tokio::time::timeout_at;
 use url::Url;
 
 use self::connection::{Connection, HttpResponse, Reuse, shown};
-pub use self::gloas::GloasSupport;
+pub use self::fork_support::ForkSupport;
 use self::request::Request;
 
 /// The maximum number of messages that are signed concurrently for one `SigningOrder`, which is a batch of messages to sign.
@@ -55,7 +55,7 @@ pub struct RemoteSigner {
     /// The chain spec. It stays unset in commands that sign deposits or registrations, which do not know the chain.
     spec: OnceLock<Spec>,
     listed: RwLock<Listed>,
-    gloas: Mutex<gloas::Experience>,
+    forks: Mutex<BTreeMap<eth::Fork, fork_support::Experience>>,
     /// Whether this client verifies each signature that the remote signer returns. CLI commands need this. A running node does not, because
     /// it verifies signatures in batches when they are submitted.
     verifies: bool,
@@ -119,7 +119,7 @@ impl RemoteSigner {
             shares: validators.iter().copied().collect(),
             spec: OnceLock::new(),
             listed: RwLock::default(),
-            gloas: Mutex::default(),
+            forks: Mutex::default(),
             verifies: true,
         })
     }
@@ -204,8 +204,8 @@ impl RemoteSigner {
         if let (400 | 422, Some(older)) = (response.status.as_u16(), request.older_form()) {
             response = send(&older).await?;
         }
-        if let Some(kind) = request.gloas_kind() {
-            self.gloas.lock().note(kind, response.status.as_u16());
+        if let Some((fork, kind)) = request.fork_and_kind() {
+            self.forks.lock().entry(fork).or_default().note(kind, response.status.as_u16());
         }
         match response.status.as_u16() {
             200 => match signature_in(&response) {
@@ -214,7 +214,9 @@ impl RemoteSigner {
                 }
                 signature => signature.map_err(|why| SignerError::NoSignature { signer: signer(), why }),
             },
-            400 | 422 if request.gloas_kind().is_some() => Err(response.lacks_gloas(signer())),
+            400 | 422 if let Some((fork, _)) = request.fork_and_kind() => {
+                Err(response.lacks_fork(signer(), fork))
+            }
             404 => Err(SignerError::UnknownKey { signer: signer(), key }),
             412 => {
                 Err(SignerError::SlashingProtection { signer: signer(), key, message: response.message() })

@@ -510,7 +510,7 @@ mod tests {
             needs_full_blocks: false,
             has_slow_lines: false,
             is_leaving: false,
-            next_in_ms: None,
+            next_in_ms: 0,
             sent_at: duty::Time(0),
             echo: None,
         };

@@ -139,7 +139,7 @@ fn the_sixth_format_is_restored_with_its_builders() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/backup-format-6.tar.age");
     let place = tempfile::tempdir().expect("a directory");
     with_passphrase(place.path(), &["restore", sample], PASSPHRASE).well();
-    let list = store::builders::read(&store::DataDirectory::at(&place.path().join(".charon")));
+    let list = store::builders::read_stored(&store::DataDirectory::at(&place.path().join(".charon")));
     assert_eq!(list.builders.iter().map(|builder| builder.name()).collect::<Vec<_>>(), ["relay.example"]);
 }
 

@@ -467,6 +467,7 @@ fn api_error(reason: Reason) -> ApiError {
         Reason::NotOurDuty
         | Reason::TooEarly
         | Reason::Expired
+        | Reason::UnknownFork
         | Reason::WrongSignature
         | Reason::NotTheDecidedValue
         | Reason::NotAnAggregator

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use cluster::GroupKey;
 use cluster::builders::{Builder, DATA_MAX};
-use diagnosis::gloas::Gap;
+use diagnosis::forks::Gap;
 use eth::{Address, Slot};
 
 /// For how many epochs the node keeps reporting a mismatched or unreadable proposer setting, such as a fee recipient, after the validator

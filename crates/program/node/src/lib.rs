@@ -40,7 +40,7 @@ mod earnings;
 mod error;
 mod exit_record;
 mod fees;
-mod gloas;
+mod fork_readiness;
 mod graffiti;
 mod keeper;
 mod keymanager;

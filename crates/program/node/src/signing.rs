@@ -97,7 +97,7 @@ impl OwnSigning {
         };
         let mut tasks = vec![client_task, tokio::spawn(proposer_messages.clone().follow_builders())];
         for (position, signer) in remote_signers.into_iter().enumerate() {
-            tasks.push(tokio::spawn(crate::gloas::watch_signer(
+            tasks.push(tokio::spawn(crate::fork_readiness::watch_signer(
                 chain.clone(),
                 position,
                 Arc::clone(&signer),

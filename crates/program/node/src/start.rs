@@ -319,7 +319,7 @@ async fn wait_for_beacon_node(
                     tracing::info!(topic = "app", waited_s, "Beacon node is now reachable");
                 }
                 if let Some(fork) = &chain.spec.newer_fork {
-                    tracing::warn!(topic = "app", text = %fork, "Upgrade required before the next fork");
+                    tracing::warn!(topic = "app", text = %fork, "Upgrade required: all duties stop at this fork");
                 }
                 return Ok(Some(chain));
             }

@@ -12,9 +12,9 @@ use beacon::api::{Validator, ValidatorStatus};
 use cluster::GroupKey;
 use diagnosis::Observations;
 use diagnosis::attempts::{Component, Fault, Work};
-use diagnosis::gloas::{Gap, Grade};
+use diagnosis::forks::{Gap, Grade};
 use diagnosis::history::ChainValidator;
-use diagnosis::observations::{GloasTest, OwnSigners};
+use diagnosis::observations::{ForkTest, OwnSigners};
 use diagnosis::risk::{Degradation, Risk};
 use duty::Time;
 use earnings::{Fee, Journal, Latest, Summary};
@@ -65,9 +65,9 @@ impl Status {
         self.update(|state| state.note_risk(risk, is_present));
     }
 
-    /// Replaces the result of a Gloas readiness test, and logs any new gaps (readiness problems).
-    pub(crate) fn note_gloas_gaps(&self, test: GloasTest, gaps: &[Gap]) {
-        let previous = self.update(|state| state.gloas.replace(test, gaps));
+    /// Replaces the result of a fork readiness test, and logs any new gaps (readiness problems).
+    pub(crate) fn note_fork_gaps(&self, test: ForkTest, gaps: &[Gap]) {
+        let previous = self.update(|state| state.forks.replace(test, gaps));
         log_new_gaps(gaps, &previous);
     }
 
@@ -75,8 +75,8 @@ impl Status {
     /// Call this for real duties, not for test requests.
     ///
     /// `gaps` lists the problems found, and is empty on success. New problems are logged.
-    pub(crate) fn note_gloas_attempt(&self, component: Component, work: Work, slot: Slot, gaps: Vec<Gap>) {
-        log_new_gaps(&gaps, &self.read(Observations::gloas_gaps));
+    pub(crate) fn note_fork_attempt(&self, component: Component, work: Work, slot: Slot, gaps: Vec<Gap>) {
+        log_new_gaps(&gaps, &self.read(Observations::fork_gaps));
         let fault = if gaps.is_empty() { None } else { Some(Fault::Gloas(gaps)) };
         self.update(|state| state.attempts.note(component, work, slot, fault));
     }
@@ -125,10 +125,10 @@ fn log_new_gaps(gaps: &[Gap], previous: &[Gap]) {
         let why = gap.text();
         match gap.grade() {
             Grade::Unmet => {
-                tracing::warn!(topic = "app", party = component, why, "Not ready for the Gloas fork")
+                tracing::warn!(topic = "app", party = component, why, "Not ready for a fork")
             }
             Grade::Unknown => {
-                tracing::warn!(topic = "app", party = component, why, "Unable to check Gloas readiness")
+                tracing::warn!(topic = "app", party = component, why, "Unable to check fork readiness")
             }
         }
     }

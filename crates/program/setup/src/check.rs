@@ -25,7 +25,7 @@ use store::cluster_files::{Membership, MembershipConfig};
 use store::permissions::SecretFiles;
 use url::Url;
 
-use crate::gloas::test_execution_client;
+use crate::fork_readiness::test_execution_client;
 use crate::monitoring::{self, fetch_status, fetch_title};
 
 /// The part of a node's configuration that `phalanx check` examines.
@@ -91,7 +91,7 @@ pub async fn check_before_joining(config: &Config) -> Vec<Finding> {
 async fn probe_without_cluster(config: &Config, cluster: Cluster) -> Probes {
     let machine = machine::probe_before_joining(config.files.data.ledger());
     let (beacon_nodes, _) = beacon_nodes::probe(config, None).await;
-    let builders = builders::probe(config, &[], None).await;
+    let builders = builders::probe(config, None, &[], None).await;
     Probes { now: unix_now(), machine, beacon_nodes, builders, port: network::port(config, false), cluster }
 }
 
@@ -104,10 +104,11 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
 
     let (beacon_nodes, clients) = beacon_nodes::probe(config, Some(lock.definition.fork_version)).await;
     let spec = beacon_nodes.spec.as_ref();
-    let builders = builders::probe(config, &clients, spec).await;
+    let builders = builders::probe(config, Some(&lock.definition), &clients, spec).await;
     let execution_gap = match spec {
         Some(spec) => {
-            test_execution_client(config.execution_node.as_ref(), &store::builders::read(data), spec).await
+            let list = store::builders::read(data, &lock.definition);
+            test_execution_client(config.execution_node.as_ref(), &list, spec).await
         }
         None => None,
     };

@@ -22,7 +22,7 @@ pub mod backup;
 pub mod ceremony;
 pub mod check;
 mod error;
-pub mod gloas;
+pub mod fork_readiness;
 pub mod joining;
 pub mod keymanager;
 pub mod monitoring;

@@ -1,6 +1,7 @@
 //! Stores the cluster's list of builders, and parses the builders that an operator names by URL.
 
-use cluster::builders::{Builder, BuilderList, DATA_MAX};
+use cluster::Definition;
+use cluster::builders::{Builder, BuilderList, DATA_MAX, InvalidBuilder};
 use url::Url;
 
 use crate::{DataDirectory, Error, json_file, names};
@@ -8,8 +9,18 @@ use crate::{DataDirectory, Error, json_file, names};
 /// The maximum size of the file of builders. The longest valid list takes 10 KB.
 const MAX_BYTES: usize = 64 << 10;
 
-/// Reads the cluster's list of builders. Returns an empty list if the file is missing or damaged. The peers will then send the list again.
-pub fn read(data: &DataDirectory) -> BuilderList {
+/// Reads the cluster's list of builders: the one that the operators last agreed on, or else the one in the cluster's definition.
+pub fn read(data: &DataDirectory, definition: &Definition) -> BuilderList {
+    read_stored(data).max(InitialBuilders::of(definition).list)
+}
+
+/// Returns the [unusable](InitialBuilders::unusable) builders of the definition, unless the operators have replaced its list.
+pub fn unusable(data: &DataDirectory, definition: &Definition) -> Vec<(usize, InvalidBuilder)> {
+    if read_stored(data).is_agreed() { Vec::new() } else { InitialBuilders::of(definition).unusable }
+}
+
+/// Reads the list that the operators last agreed on. It is empty if the file is missing or damaged. The peers then send the list again.
+pub fn read_stored(data: &DataDirectory) -> BuilderList {
     let list = json_file::read_if_intact::<BuilderList>(&data.path(names::BUILDERS), MAX_BYTES);
     list.filter(|list| list.check().is_ok()).unwrap_or_default()
 }
@@ -30,6 +41,38 @@ pub fn read_learned_setting(data: &DataDirectory) -> bool {
 /// The file cannot be written.
 pub fn write_learned_setting(data: &DataDirectory, takes_builders: bool) -> Result<(), Error> {
     json_file::write(&data.path(names::LEARNED_BUILDER_API), &takes_builders, 0o644)
+}
+
+/// The builders that a cluster's definition names.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct InitialBuilders {
+    /// Older than any list that the operators agree on later. Its builders have no keys, so none is trusted.
+    pub list: BuilderList,
+    /// The entries that break a rule of the list, each with its position from 1. Their URLs may contain passwords.
+    pub unusable: Vec<(usize, InvalidBuilder)>,
+}
+
+impl InitialBuilders {
+    pub fn of(definition: &Definition) -> InitialBuilders {
+        let mut initial = InitialBuilders::default();
+        for (url, position) in definition.builder_urls.iter().zip(1..) {
+            match with_builder(&initial.list, url) {
+                Ok(longer) => initial.list = longer,
+                Err(problem) => initial.unusable.push((position, problem)),
+            }
+        }
+        initial
+    }
+}
+
+fn with_builder(list: &BuilderList, url: &str) -> Result<BuilderList, InvalidBuilder> {
+    let mut url: Url = url.parse().map_err(|_| InvalidBuilder::Url)?;
+    // In a definition, the signed data is always the host name.
+    url.set_fragment(None);
+    let builder = from_url(&url).map_err(|_| InvalidBuilder::Url)?;
+
+    let longer = BuilderList { timestamp: 1, builders: [list.builders.as_slice(), &[builder]].concat() };
+    longer.check().map(|()| longer)
 }
 
 const SPECIAL_CHARACTERS_NEED_HEX: &str = "write this data as hex after #0x";
@@ -97,15 +140,65 @@ mod tests {
             r#""trusted_gwei":500000000}]}"#
         );
         std::fs::write(&file, json).expect("written");
-        let list = read(&data);
+        let list = read_stored(&data);
         assert_eq!((list.builders[0].name().as_str(), list.builders[0].trusted_gwei), ("relay", 500_000_000));
         write(&data, &list).expect("written");
         assert_eq!(std::fs::read_to_string(&file).expect("read"), json);
 
         for damaged in [&json[..60], &json.replace("https", "ftp")] {
             std::fs::write(&file, damaged).expect("written");
-            assert_eq!(read(&data), BuilderList::default());
+            assert_eq!(read_stored(&data), BuilderList::default());
         }
+    }
+
+    fn definition_with(urls: &[&str]) -> Definition {
+        let builders: Vec<_> = urls.iter().map(|url| serde_json::json!({ "url": url })).collect();
+        let json =
+            serde_json::json!({ "version": "v1.12.0", "fork_version": "0x00000000", "builders": builders });
+        Definition::parse(json.to_string().as_bytes()).expect("a definition")
+    }
+
+    #[test]
+    fn the_builders_of_the_definition_count_until_the_operators_agree_on_others() {
+        let place = tempfile::tempdir().expect("a directory");
+        let data = DataDirectory::at(place.path());
+        assert!(!read(&data, &definition_with(&[])).is_agreed());
+
+        let definition = definition_with(&["https://A.example/", "http://b.example:8080/path#ignored"]);
+        let list = read(&data, &definition);
+        let builders: Vec<_> =
+            list.builders.iter().map(|builder| (builder.url.as_str(), builder.name())).collect();
+        assert_eq!(
+            builders,
+            [
+                ("https://a.example", "a.example".to_owned()),
+                ("http://b.example:8080/path", "b.example".to_owned())
+            ]
+        );
+        assert!(list.is_agreed() && list.builders.iter().all(|builder| builder.trusted_gwei == 0));
+
+        let none = BuilderList { timestamp: 1_798_000_000, builders: Vec::new() };
+        write(&data, &none).expect("written");
+        assert_eq!(read(&data, &definition), none);
+    }
+
+    #[test]
+    fn an_unusable_builder_of_the_definition_does_not_cost_the_others() {
+        let mut urls = vec!["https://me:secret@a.example".to_owned(), "nonsense".to_owned()];
+        urls.extend([0, 0, 1, 2, 3, 4, 5, 6, 7, 8].map(|number| format!("https://{number}.example")));
+        let urls: Vec<&str> = urls.iter().map(String::as_str).collect();
+
+        let InitialBuilders { list, unusable } = InitialBuilders::of(&definition_with(&urls));
+        assert_eq!(list.builders.len(), 8);
+        assert_eq!(
+            unusable,
+            [
+                (1, InvalidBuilder::Url),
+                (2, InvalidBuilder::Url),
+                (4, InvalidBuilder::Repeated("0.example".to_owned())),
+                (12, InvalidBuilder::TooMany)
+            ]
+        );
     }
 
     #[test]

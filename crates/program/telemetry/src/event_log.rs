@@ -446,7 +446,7 @@ mod tests {
         assert_eq!(
             logged(&mixed, &[EngineEvent::Protocol(mixed.clone()), timeout]),
             [
-                "INFO Cluster is using Charon's protocol topic=qbft text=Running Charon or an older Phalanx: node-3. Once they upgrade, \
+                "INFO Cluster is using Charon's protocol topic=qbft text=Running Charon: node-3. Once they upgrade, \
                  the cluster will switch to the fast protocol automatically.",
                 "INFO Consensus round timed out topic=qbft duty=5/attester round=1 leader=node-2 missing=Prepares",
             ]

@@ -159,6 +159,11 @@ impl<N: Node> Client<N> {
         }
         loop {
             self.parts.clock.until(self.parts.spec.slot_start_ns(slot)).await;
+            if self.parts.spec.check_known(self.parts.spec.epoch_of(slot)).is_err() {
+                // The previous slot's tasks still finish.
+                return std::future::pending().await;
+            }
+
             // The aggregates of a slot that was decided late may be signed two slots after it.
             self.duties.forget_attesters_before(self.parts.spec.epoch_of(Slot(slot.0.saturating_sub(2))));
             let next = Slot(slot.0 + 1);

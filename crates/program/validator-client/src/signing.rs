@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use beacon::server::ApiError;
 use cluster::GroupKey;
-use custody::{Message, NumberedSignature, OrderedMessage, SigningOrder, SigningPermit};
+use custody::{Message, NeedsAuthorization, NumberedSignature, OrderedMessage, SigningOrder, SigningPermit};
 use duty::Signed;
 use eth::{PublicKeyBytes, SignatureBytes, Slot};
 use futures::future::BoxFuture;
@@ -83,8 +83,12 @@ impl<N: Node> Client<N> {
         messages: impl IntoIterator<Item = (PublicKeyBytes, impl Into<Message>)>,
     ) -> Batches<'_, usize> {
         let messages = messages.into_iter().map(|(pubkey, message)| (GroupKey(pubkey), message.into()));
-        let order = SigningOrder::unslashable(messages, &self.parts.spec, deadline);
-        self.sign_order(slot, order.expect("nothing is signed here that needs a permit or consent"))
+        match SigningOrder::unslashable(messages, &self.parts.spec, deadline) {
+            Err(NeedsAuthorization::Upgrade) => stream::empty().boxed(),
+            order => {
+                self.sign_order(slot, order.expect("nothing is signed here that needs a permit or consent"))
+            }
+        }
     }
 
     fn sign_order(&self, slot: Slot, order: SigningOrder) -> Batches<'_, usize> {

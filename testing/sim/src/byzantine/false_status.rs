@@ -48,7 +48,7 @@ fn falsify(context: &mut Context<'_>, status: &mut PeerStatus) {
     status.echo = Some(times[context.random.below(4)]);
     status.sent_at = times[context.random.below(4)];
     status.has_slow_lines = true;
-    status.next_in_ms = Some(u16::MAX);
+    status.next_in_ms = u16::MAX;
     status.votes_from = [None, Some(Slot(0)), Some(Slot(u64::MAX))][context.random.below(3)];
     let kinds = [DutyKind::Attester, DutyKind::Proposer, DutyKind::Aggregator];
     status.failed = kinds[context.random.below(4)..].iter().map(|kind| Duty::new(slot, *kind)).collect();

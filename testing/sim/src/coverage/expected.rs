@@ -86,6 +86,7 @@ const fn of_reason(reason: Reason) -> [Expected; 7] {
         Reason::NotOurDuty => [NOT, NOT, NOT, NOT, YES, YES, NOT],
         Reason::TooEarly => [NOT, NOT, NOT, NOT, FEW, FEW, NOT],
         Reason::Expired => [NOT, NOT, NOT, NOT, YES, YES, NOT],
+        Reason::UnknownFork => [NOT; 7],
         Reason::BeaconNodeSilent => [NOT, NOT, NOT, NOT, YES, NOT, YES],
         Reason::Undecided => [NOT, NOT, NOT, NOT, YES, NOT, YES],
         Reason::RandaoIncomplete => [NOT, NOT, NOT, NOT, YES, NOT, YES],

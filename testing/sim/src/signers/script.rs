@@ -104,7 +104,7 @@ impl Script {
         let nodes = self.settings.nodes;
         let liars = self.draw_liars(random);
 
-        // Charon peers, or peers of 0.8.0.
+        // Charon peers.
         if random.one_in(3) {
             self.settings.unwatchful_nodes = (0..nodes).filter(|_| random.one_in(2)).collect();
             if random.one_in(2) {

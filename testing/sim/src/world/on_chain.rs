@@ -52,7 +52,7 @@ impl OnChain {
 }
 
 impl World {
-    /// Whether the node looks for a second signer. Charon and Phalanx 0.8.0 do not.
+    /// Whether the node looks for a second signer. Charon does not.
     pub fn watches_chain(&self, node: usize) -> bool {
         !self.settings.unwatchful_nodes.contains(&self.nodes[node].peer)
     }

@@ -18,7 +18,7 @@ pub struct Settings {
     pub rules: ConsensusRules,
     /// The nodes that begin as old ones instead, and speak only Charon's protocol.
     pub old_nodes: Vec<usize>,
-    /// The nodes that do not look for a second signer on the chain, like Charon and Phalanx 0.8.0.
+    /// The nodes that do not look for a second signer on the chain, like Charon.
     pub unwatchful_nodes: Vec<usize>,
     /// The nodes whose validator clients sign only full blocks.
     pub full_block_nodes: Vec<usize>,

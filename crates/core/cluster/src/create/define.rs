@@ -72,6 +72,7 @@ pub(super) fn define(
         consensus_protocol: options.consensus_protocol.clone(),
         target_gas_limit: options.gas_limit,
         compounding: options.compounding,
+        builder_urls: Vec::new(),
         config_hash: Root::ZERO,
         definition_hash: Root::ZERO,
     })

@@ -4,7 +4,7 @@
 use eth::Root;
 
 use super::{Addresses, Creator, Definition, OperatorEntry, ValidatorAddresses};
-use crate::FormatVersion::{V1_0, V1_1, V1_2, V1_4, V1_8, V1_9, V1_10, V1_11};
+use crate::FormatVersion::{V1_0, V1_1, V1_2, V1_4, V1_8, V1_9, V1_10, V1_11, V1_12};
 use crate::hash::HashWalker;
 use crate::{AddressText, Error, FormatVersion, StoredHash, k1};
 
@@ -15,6 +15,8 @@ pub(crate) const MAX_DEPOSITS: usize = 256;
 /// The maximum number of 65-byte signatures in one signature field of a cluster definition, from file format v1.11 on. A smart-contract
 /// wallet with several owners can need more than one.
 const MAX_WALLET_SIGNATURES: usize = 32;
+const MAX_BUILDERS: usize = 32;
+const MAX_BUILDER_URL: usize = 2048;
 const ADDRESS_LENGTH: usize = 20;
 
 /// Selects which of a cluster definition's two hashes to compute: `config_hash` or `definition_hash`.
@@ -58,7 +60,7 @@ impl Definition {
     /// Computes the hash of the whole definition.
     ///
     /// # Errors
-    /// [`Error::TooLong`]: a field is longer than the format allows. [`Error::Field`]: in v1.11, a wallet signature's length is not a
+    /// [`Error::TooLong`]: a field is longer than the format allows. [`Error::Field`]: from v1.11 on, a wallet signature's length is not a
     /// multiple of 65 bytes.
     pub fn compute_definition_hash(&self) -> Result<Root, Error> {
         self.hash(Scope::Whole)
@@ -164,6 +166,9 @@ impl Definition {
             walker.put_u64(self.target_gas_limit);
             walker.put_bool(self.compounding);
         }
+        if self.version >= V1_12 {
+            self.put_builders(walker)?;
+        }
         self.put_config_hash(scope, walker);
         Ok(())
     }
@@ -207,6 +212,14 @@ impl Definition {
         }
         walker.merkleize(start);
         Ok(())
+    }
+
+    fn put_builders(&self, walker: &mut HashWalker) -> Result<(), Error> {
+        let list = walker.mark();
+        for url in &self.builder_urls {
+            walker.put_byte_list("builders[].url", url.as_bytes(), MAX_BUILDER_URL)?;
+        }
+        walker.merkleize_list("builders", list, self.builder_urls.len(), MAX_BUILDERS)
     }
 
     fn put_config_hash(&self, scope: Scope, walker: &mut HashWalker) {

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Addresses, Creator, Definition, OperatorEntry, ValidatorAddresses};
-use crate::FormatVersion::{V1_1, V1_4, V1_5, V1_8, V1_9, V1_10};
+use crate::FormatVersion::{V1_1, V1_4, V1_5, V1_8, V1_9, V1_10, V1_12};
 use crate::encoding::ByteEncoding;
 use crate::{AddressText, Error, FormatVersion};
 
@@ -40,6 +40,8 @@ pub(crate) struct DefinitionText {
     target_gas_limit: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     compounding: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    builders: Option<Vec<BuilderText>>,
     config_hash: Option<String>,
     definition_hash: Option<String>,
 }
@@ -67,6 +69,11 @@ struct AddressesText {
     withdrawal_address: Option<String>,
 }
 
+#[derive(Serialize, Deserialize)]
+struct BuilderText {
+    url: Option<String>,
+}
+
 /// An amount, written as a quoted decimal. Plain numbers are accepted too.
 #[derive(Serialize, Deserialize)]
 #[serde(transparent)]
@@ -88,6 +95,7 @@ impl TryFrom<DefinitionText> for Definition {
         let consensus_protocol = if version >= V1_9 { text.consensus_protocol } else { None };
         let target_gas_limit = if version >= V1_10 { text.target_gas_limit } else { None };
         let compounding = if version >= V1_10 { text.compounding } else { None };
+        let builders = if version >= V1_12 { text.builders } else { None };
         Ok(Definition {
             name: text.name.unwrap_or_default(),
             creator: creator.map(|creator| creator.read(encoding)).transpose()?.unwrap_or_default(),
@@ -104,6 +112,7 @@ impl TryFrom<DefinitionText> for Definition {
             consensus_protocol: consensus_protocol.unwrap_or_default(),
             target_gas_limit: target_gas_limit.unwrap_or_default(),
             compounding: compounding.unwrap_or_default(),
+            builder_urls: read_all(builders, |builder| Ok(builder.url.unwrap_or_default()))?,
             config_hash: encoding.read_root("config_hash", text.config_hash)?,
             definition_hash: encoding.read_root("definition_hash", text.definition_hash)?,
         })
@@ -146,6 +155,9 @@ impl From<&Definition> for DefinitionText {
             consensus_protocol: (version >= V1_9).then(|| definition.consensus_protocol.clone()),
             target_gas_limit: (version >= V1_10).then_some(definition.target_gas_limit),
             compounding: (version >= V1_10).then_some(definition.compounding),
+            builders: (version >= V1_12).then(|| {
+                definition.builder_urls.iter().map(|url| BuilderText { url: Some(url.clone()) }).collect()
+            }),
             config_hash: Some(encoding.write(definition.config_hash.as_bytes())),
             definition_hash: Some(encoding.write(definition.definition_hash.as_bytes())),
         }

@@ -79,8 +79,8 @@ fn a_lock_without_validators_or_lists_is_read_and_refused() {
 
 #[test]
 fn unknown_versions_are_named() {
-    let definition = br#"{"version":"v1.12.0","fork_version":"0x00000000"}"#;
-    assert_eq!(Definition::parse(definition), Err(Error::UnknownVersion("v1.12.0".to_owned())));
+    let definition = br#"{"version":"v1.13.0","fork_version":"0x00000000"}"#;
+    assert_eq!(Definition::parse(definition), Err(Error::UnknownVersion("v1.13.0".to_owned())));
 }
 
 /// Checks files made by other programs, for use by hand: every definition and lock in `PHALANX_CLUSTER_FILES` must

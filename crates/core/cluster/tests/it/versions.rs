@@ -47,6 +47,7 @@ fn definition_of(version: FormatVersion) -> Definition {
         consensus_protocol: "qbft".to_owned(),
         target_gas_limit: 60_000_000,
         compounding: true,
+        builder_urls: vec!["https://a.example".to_owned(), "https://b.example:8443/path".to_owned()],
         config_hash: Root::ZERO,
         definition_hash: Root::ZERO,
     }
@@ -105,6 +106,9 @@ fn as_written(mut lock: Lock) -> Lock {
     if version < FormatVersion::V1_10 {
         definition.target_gas_limit = 0;
         definition.compounding = false;
+    }
+    if version < FormatVersion::V1_12 {
+        definition.builder_urls.clear();
     }
     if version < FormatVersion::V1_7 {
         lock.node_signatures.clear();
@@ -197,7 +201,7 @@ fn hashes_of_every_version_are_frozen() {
     assert_eq!(FormatVersion::ALL.map(hashes_of), FROZEN);
 }
 
-const FROZEN: [[&str; 3]; 12] = [
+const FROZEN: [[&str; 3]; 13] = [
     ["be433175cff79f4c", "f4b70b0063f1a41a", "944ae0c94edd2c8d"],
     ["df848611509e8756", "53d886513eaa7c79", "213c02db13c4400b"],
     ["a463e3678de47385", "117dcd0583d54a31", "e7ead298ef3ea697"],
@@ -210,4 +214,5 @@ const FROZEN: [[&str; 3]; 12] = [
     ["e91ba0ebb82b939c", "5b6706a61eff4f58", "f7d2ecae32d1235b"],
     ["4dd49ac041506916", "380f1f0d4d091f2e", "e67149b6a7701f31"],
     ["607d8c694d568ee9", "0f3ec00cdedc81ca", "f0d4fc7c41443c08"],
+    ["", "", ""],
 ];

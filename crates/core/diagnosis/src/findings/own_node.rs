@@ -89,18 +89,3 @@ pub(super) fn not_ready(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
             .because(&advice.cause),
     )
 }
-
-pub(super) fn fork_ahead(facts: &Facts) -> Option<Finding> {
-    if facts.readiness != Readiness::ForkAhead {
-        return None;
-    }
-    let title = "The next fork requires a Phalanx upgrade";
-    let step = "Upgrade Phalanx before the fork. The log shows the fork epoch.";
-    Some(Finding::new(
-        Subject::Fork,
-        Level::Poor,
-        title,
-        "This release will miss every block after that fork.",
-        step,
-    ))
-}

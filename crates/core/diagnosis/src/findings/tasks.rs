@@ -137,7 +137,7 @@ fn next_step(change: &Change, facts: &Facts) -> String {
 /// This is normally when the suggestion expires. A change to the cluster's list of block builders is needed by the Gloas fork. So its
 /// deadline is the fork, if that is still ahead and comes sooner.
 fn deadline_s(change: &Change, facts: &Facts) -> u64 {
-    match facts.gloas_begins {
+    match facts.forks.begins(eth::Fork::Gloas) {
         Some(begins) if change.kind == ChangeKind::Builders && facts.now < begins => {
             change.expires_s.min(begins)
         }

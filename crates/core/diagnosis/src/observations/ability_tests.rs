@@ -226,20 +226,20 @@ fn a_restart_between_two_looks_at_the_link_makes_a_peer_young() {
 fn only_a_success_rules_a_problem_out_and_only_a_result_ends_a_pending_test() {
     let mut observed = started();
     observed.note_risk(Risk::Keymanager, true);
-    observed.gloas.expect(GloasTest::BuilderKeys);
-    assert!(facts(&observed, 5).ruled_out.is_empty() && facts(&observed, 5).is_gloas_test_pending);
+    observed.forks.expect(ForkTest::BuilderKeys);
+    assert!(facts(&observed, 5).ruled_out.is_empty() && facts(&observed, 5).is_fork_test_pending);
 
     for _ in 0..2 {
         observed.note_risk(Risk::Keymanager, false);
         observed.note_degradation(Degradation::Registrations, None);
     }
-    observed.gloas.replace(GloasTest::BuilderKeys, &[]);
+    observed.forks.replace(ForkTest::BuilderKeys, &[]);
     let facts = facts(&observed, 5);
     assert_eq!(
         facts.ruled_out,
         [Subject::Risk(Risk::Keymanager), Subject::Degradation(Degradation::Registrations)]
     );
-    assert!(!facts.is_gloas_test_pending);
+    assert!(!facts.is_fork_test_pending);
 }
 
 /// A node that has published neither an attestation nor an aggregate in slot 10.

@@ -8,7 +8,7 @@ use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
 use wire::charon::{Ability, PeerInfo};
 
-use crate::gloas::GapKinds;
+use crate::forks::GapKinds;
 
 /// The most by which two `PeerInfo` reports from one peer can be reordered in transit. If a report's timestamp is further behind the
 /// previous one, the peer's clock was set back.
@@ -48,7 +48,7 @@ pub(crate) struct PeerReport {
     /// The hash of the peer's cluster lock, or zero if the value that the peer sent was not 32 bytes long.
     pub(crate) lock_hash: Root,
     /// Whether the peer reports that it is ready to sign, and has a key share and a signer for every validator in its cluster lock. `None`
-    /// if the peer does not say, as with Charon and older Phalanx releases.
+    /// if the peer does not say, as with Charon.
     pub(crate) is_able: Option<bool>,
     /// Whether the peer can sign the next duty. Charon does not report this.
     pub(crate) ability: Option<Ability>,
@@ -58,8 +58,10 @@ pub(crate) struct PeerReport {
     pub(crate) next_lock_hash: Option<Root>,
     /// The epoch of the last fork in the peer's fork schedule. Charon does not report this.
     pub(crate) last_fork_epoch: Option<Epoch>,
-    /// The peer's components that are not known to be ready for Gloas.
-    pub(crate) gloas_gaps: GapKinds,
+    /// The peer's components that are not known to be ready for the forks.
+    pub(crate) fork_gaps: GapKinds,
+    /// The number of the newest fork that the peer's software supports.
+    pub(crate) latest_fork: u64,
     /// The slot of the latest signing failure that the peer's operator has marked as fixed, with `phalanx status --dismiss`. This node
     /// stops warning about the peer's signing failures up to and including that slot.
     pub(crate) repaired_slot: Option<Slot>,
@@ -89,7 +91,8 @@ impl PeerReports {
             has_backup: info.has_backup,
             next_lock_hash: info.next_lock_hash.as_deref().map(root),
             last_fork_epoch: info.last_fork_epoch.map(Epoch),
-            gloas_gaps: GapKinds(info.gloas_gaps),
+            fork_gaps: GapKinds(info.fork_gaps),
+            latest_fork: info.latest_fork.unwrap_or(eth::Fork::Gloas.number()),
             repaired_slot: info.repaired_slot.map(Slot),
             moves_validators: info.moves_validators,
             builder_api: info.builder_api,

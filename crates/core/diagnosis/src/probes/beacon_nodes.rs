@@ -8,11 +8,10 @@ use eth::Spec;
 
 use super::chain_views::ChainViews;
 use super::running_node::RunningNode;
-use super::slot_at;
-use crate::gloas::{Gap, Grade, announcement_missed, missed_announcement};
-use crate::status::{Finding, Level, Subject};
+use crate::forks::{ForkDates, Gap, Grade, UnsupportedFork, announcement_missed};
+use crate::status::{Finding, Level, Subject, Topic};
 use crate::step::Step;
-use crate::words::listed;
+use crate::words::{Advice, listed, sentence};
 
 /// A beacon node that lags by more than this many slots counts as syncing, even if it reports being synced.
 const SYNCING_SLOTS: u64 = 32;
@@ -29,8 +28,8 @@ pub struct BeaconNodes {
     /// Each beacon node, in the configured order.
     pub endpoints: Vec<Endpoint>,
     pub views: ChainViews,
-    /// The Gloas requirements that the beacon nodes are not known to meet.
-    pub gloas_gaps: Vec<Gap>,
+    /// The forks' requirements that the beacon nodes are not known to meet.
+    pub fork_gaps: Vec<Gap>,
 }
 
 pub struct Endpoint {
@@ -79,10 +78,9 @@ impl BeaconNodes {
 
         findings.extend(self.views.findings(spec.slots_per_epoch));
         findings.extend(self.building(node));
-        findings.extend(self.gloas_gaps.iter().map(|gap| Finding::of_gloas(&gap.advice())));
-        if missed_announcement(spec).is_some() {
-            findings.push(Finding::of_gloas(&announcement_missed()));
-        }
+        findings.extend(self.fork_gaps.iter().map(|gap| Finding::of_fork(&gap.advice())));
+        let missed = ForkDates::of(spec).missed;
+        findings.extend(missed.map(|missed| Finding::of_fork(&announcement_missed(missed.fork))));
         findings
     }
 
@@ -94,14 +92,11 @@ impl BeaconNodes {
         self.endpoints.iter().filter(is_failing).map(|endpoint| endpoint.name.as_str()).collect()
     }
 
-    /// Returns the beacon nodes' Gloas readiness grades. A beacon node that does not respond counts as untested.
-    pub(super) fn gloas_grades(&self) -> Vec<Grade> {
-        let mut grades: Vec<Grade> = self.gloas_gaps.iter().map(Gap::grade).collect();
+    /// Returns the beacon nodes' fork readiness grades. A beacon node that does not respond counts as untested.
+    pub(super) fn fork_grades(&self) -> Vec<Grade> {
+        let mut grades: Vec<Grade> = self.fork_gaps.iter().map(Gap::grade).collect();
         if self.endpoints.iter().any(|endpoint| endpoint.responses.is_err()) {
             grades.push(Grade::Unknown);
-        }
-        if self.spec.as_ref().and_then(missed_announcement).is_some() {
-            grades.push(Grade::Unmet);
         }
         grades
     }
@@ -169,7 +164,7 @@ fn chain(name: &str, spec: &Spec) -> Finding {
 }
 
 fn forks(name: &str, spec: &Spec, now: u64) -> Finding {
-    let Some(fork) = &spec.newer_fork else {
+    let Some(fork) = UnsupportedFork::of(spec) else {
         return Finding::probed(
             "forks",
             Level::Good,
@@ -177,8 +172,10 @@ fn forks(name: &str, spec: &Spec, now: u64) -> Finding {
         );
     };
 
-    let has_begun = fork.epoch <= spec.epoch_of(slot_at(now, spec));
-    Finding::probed("forks", if has_begun { Level::Wrong } else { Level::Poor }, fork.to_string())
+    let level = if now < fork.begins { Level::Poor } else { Level::Wrong };
+    let Advice { cause, step } = fork.advice(now);
+    let finding = Finding::probed("forks", level, &cause).with_step(step).under(Topic::Forks);
+    Finding { help: format!("{} {} {}", sentence(&cause), fork.consequence(now), finding.step), ..finding }
 }
 
 impl Responses {

@@ -128,11 +128,7 @@ fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String
         }
         Protocol::Charon(names) => {
             let what = format!("with Charon's protocol, a locally built block of {} KiB", demands.full_kib);
-            (
-                charon_kib,
-                what,
-                Some(format!("ask {names} to upgrade from Charon or their older Phalanx release")),
-            )
+            (charon_kib, what, Some(format!("ask {names} to switch from Charon to Phalanx")))
         }
     };
     let needed = needed_mbit(kib);
@@ -160,10 +156,7 @@ fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String
         text += &format!(", or {help}");
     }
     if matches!(protocol, Protocol::Unknown) {
-        text += &format!(
-            ". With Charon or an older Phalanx in the cluster, a block needs {} Mbit/s",
-            needed_mbit(charon_kib)
-        );
+        text += &format!(". With Charon in the cluster, a block needs {} Mbit/s", needed_mbit(charon_kib));
     }
     (if is_in_time { Level::Good } else { Level::Poor }, text)
 }
@@ -204,7 +197,7 @@ mod tests {
     #[test]
     fn without_an_uplink_the_finding_says_which_one_is_needed() {
         let text = "with the fast protocol, a block needs 1 Mbit/s of upload bandwidth at a round trip of 80 ms. To check yours, pass \
-             --uplink-mbit. With Charon or an older Phalanx in the cluster, a block needs 65 Mbit/s";
+             --uplink-mbit. With Charon in the cluster, a block needs 65 Mbit/s";
         assert_eq!(of_four(80, None, &Protocol::Unknown), (Level::Good, text.to_owned()));
         assert_eq!(of_four(80, None, &Protocol::Charon("eve".to_owned())).0, Level::Poor);
     }

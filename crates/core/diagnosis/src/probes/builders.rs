@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use cluster::builders::{BUILDERS_MAX, Builder};
+use cluster::builders::{BUILDERS_MAX, Builder, InvalidBuilder};
 use cluster::words::eth;
-use eth::Spec;
+use eth::{Fork, Spec};
 
 use super::running_node::RunningNode;
-use crate::gloas::{Gap, Grade, begins, builders_unlisted};
+use crate::forks::{Gap, Grade, builders_unlisted};
 use crate::status::{Finding, Level};
 
 /// A builder with this latency or more is too slow, because beacon nodes wait about a second for a bid.
@@ -25,6 +25,8 @@ pub struct Builders {
     /// The names of the `--builder-urls` entries that the node ignores, because they duplicate a later entry or exceed the limit of
     /// `BUILDERS_MAX` builders.
     pub unused: Vec<String>,
+    /// The builders in the cluster lock that the node ignores, by their position from 1.
+    pub unusable_in_lock: Vec<(usize, InvalidBuilder)>,
     pub probed: Vec<ProbedBuilder>,
     /// True if it is too early to verify the builders' keys on chain. The chain has no builders until shortly after the Gloas fork.
     pub is_before_keys: bool,
@@ -43,7 +45,7 @@ pub struct ProbedBuilder {
     pub response: Result<Duration, String>,
     /// Set if a public key in `builder.keys` does not belong to an active builder on chain, or if the keys could not be checked. From Gloas
     /// on, these keys identify the builder's bids.
-    pub gloas_gap: Option<Gap>,
+    pub fork_gap: Option<Gap>,
 }
 
 impl Builders {
@@ -51,7 +53,7 @@ impl Builders {
         let mut findings = vec![self.setting(node)];
         // A running node names this in its verdict, together with what it knows of its peers.
         if self.are_unlisted(spec) && node.is_none() {
-            findings.push(Finding::of_gloas(&builders_unlisted()));
+            findings.push(Finding::of_fork(&builders_unlisted()));
         }
 
         for name in &self.unused {
@@ -59,6 +61,11 @@ impl Builders {
                 "ignoring an entry for {name}, because it duplicates a later entry or the node already has {BUILDERS_MAX} builders"
             );
             findings.push(Finding::probed("--builder-urls", Level::Poor, seen));
+        }
+        for (position, problem) in &self.unusable_in_lock {
+            let seen = format!("ignoring builder {position} in the cluster lock: {problem}");
+            let step = "agree on a new list with `phalanx suggest builders`. A URL with a password belongs in --builder-urls";
+            findings.push(Finding::probed("builders", Level::Poor, seen).with_step(step));
         }
         findings.extend(self.probed.iter().map(|builder| self.finding(builder, node)));
         findings
@@ -70,9 +77,9 @@ impl Builders {
     /// - `Unknown` if a builder does not respond, or its keys could not be checked.
     /// - `Unmet` if builders are enabled, but the operators have not decided which ones to use after the fork. A running `node` reports
     ///   this problem itself, so it is then left out here.
-    pub(super) fn gloas_grades(&self, spec: Option<&Spec>, node: Option<&RunningNode>) -> Vec<Grade> {
+    pub(super) fn fork_grades(&self, spec: Option<&Spec>, node: Option<&RunningNode>) -> Vec<Grade> {
         let mut grades: Vec<Grade> =
-            self.probed.iter().flat_map(|builder| &builder.gloas_gap).map(Gap::grade).collect();
+            self.probed.iter().flat_map(|builder| &builder.fork_gap).map(Gap::grade).collect();
         if self.probed.iter().any(|builder| builder.response.is_err()) {
             grades.push(Grade::Unknown);
         }
@@ -83,7 +90,7 @@ impl Builders {
     }
 
     fn are_unlisted(&self, spec: Option<&Spec>) -> bool {
-        self.is_on && !self.is_settled && spec.and_then(begins).is_some()
+        self.is_on && !self.is_settled && spec.and_then(|spec| spec.fork_epoch(Fork::Gloas)).is_some()
     }
 
     fn setting(&self, node: Option<&RunningNode>) -> Finding {
@@ -145,7 +152,7 @@ impl Builders {
                 Finding::probed(title, Level::Good, seen)
             }
         };
-        finding.with_gap(probed.gloas_gap.as_ref())
+        finding.with_gap(probed.fork_gap.as_ref())
     }
 }
 

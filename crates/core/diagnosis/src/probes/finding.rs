@@ -1,6 +1,6 @@
 //! Constructors and builder methods for the `Finding`s that `phalanx check` shows as its test results.
 
-use crate::gloas::Gap;
+use crate::forks::Gap;
 use crate::status::{Finding, Level, Subject, Topic};
 use crate::step::Step;
 use crate::words::{Advice, sentence};
@@ -19,9 +19,9 @@ impl Finding {
         }
     }
 
-    pub(super) fn of_gloas(advice: &Advice) -> Finding {
-        let finding = Finding::probed("Gloas", Level::Poor, &advice.cause).with_step(advice.step.clone());
-        Finding { key: Subject::Gloas, topic: Topic::Gloas, help: advice.sentences(), ..finding }
+    pub(super) fn of_fork(advice: &Advice) -> Finding {
+        let finding = Finding::probed("forks", Level::Poor, &advice.cause).with_step(advice.step.clone());
+        Finding { key: Subject::ForkReadiness, topic: Topic::Forks, help: advice.sentences(), ..finding }
     }
 
     pub(super) fn with_step(self, step: impl Into<Step>) -> Finding {
@@ -40,7 +40,7 @@ impl Finding {
         Finding { brief: brief.into(), ..self }
     }
 
-    /// Adds a failed or inconclusive Gloas readiness test (`gap`) to this check result's help text, and raises its level to at least a
+    /// Adds a failed or inconclusive fork readiness test (`gap`) to this check result's help text, and raises its level to at least a
     /// warning. Does nothing if `gap` is `None`.
     pub(super) fn with_gap(self, gap: Option<&Gap>) -> Finding {
         let Some(gap) = gap else { return self };

@@ -9,7 +9,7 @@ use super::signers::Signers;
 use super::validators::Validators;
 use crate::explanation::in_general;
 use crate::findings::of_exposed_secrets;
-use crate::gloas::Gap;
+use crate::forks::Gap;
 use crate::readiness::Readiness;
 use crate::status::{Finding, Level, Topic};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::GroupKey;
 use cluster::words::count;
 
-use crate::gloas::{Gap, Grade};
+use crate::forks::{Gap, Grade};
 use crate::status::{Finding, Level};
 
 #[derive(Default)]
@@ -30,8 +30,8 @@ pub struct RemoteSigner {
     pub name: String,
     pub latency: Duration,
     pub keys: BTreeSet<GroupKey>,
-    /// Set if the signer failed the test of whether it can sign Gloas messages, or if that test was inconclusive.
-    pub gloas_gap: Option<Gap>,
+    /// Set if the signer failed the test of whether it can sign the forks' messages, or if that test was inconclusive.
+    pub fork_gap: Option<Gap>,
 }
 
 /// Where the keystore passwords are stored. This determines whether a copy of the node's directory exposes the key shares.
@@ -65,12 +65,12 @@ impl Signers {
         signers.chain(self.passwords.as_ref().map(Passwords::finding)).collect()
     }
 
-    /// Returns one entry for each signer that is not known to be ready for Gloas, saying whether it failed the test or could not be tested.
+    /// Returns one entry for each signer that is not known to be ready for the forks, saying whether it failed the test or could not be tested.
     /// Keystores that cannot be loaded and remote signers that cannot be queried count as untested.
-    pub(super) fn gloas_grades(&self) -> impl Iterator<Item = Grade> {
+    pub(super) fn fork_grades(&self) -> impl Iterator<Item = Grade> {
         self.all.iter().filter_map(|signer| match signer {
             Signer::Keystores(Ok(_)) => None,
-            Signer::Remote(Ok(remote)) => remote.gloas_gap.as_ref().map(Gap::grade),
+            Signer::Remote(Ok(remote)) => remote.fork_gap.as_ref().map(Gap::grade),
             Signer::Keystores(Err(_)) | Signer::Remote(Err(_)) => Some(Grade::Unknown),
         })
     }
@@ -93,8 +93,8 @@ impl Signer {
                 return Finding::probed(title, Level::Wrong, why);
             }
             Signer::Keystores(Ok(keys)) => (keys, "decrypted".to_owned(), None),
-            Signer::Remote(Ok(RemoteSigner { name, latency, keys, gloas_gap })) => {
-                (keys, format!("loaded in {name}, latency {} ms", latency.as_millis()), gloas_gap.as_ref())
+            Signer::Remote(Ok(RemoteSigner { name, latency, keys, fork_gap })) => {
+                (keys, format!("loaded in {name}, latency {} ms", latency.as_millis()), fork_gap.as_ref())
             }
         };
 

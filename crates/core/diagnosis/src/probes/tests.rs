@@ -1,7 +1,7 @@
 //! The findings of `phalanx check`, for a healthy node with one fault at a time.
 
 mod chain;
-mod gloas;
+mod forks;
 mod node;
 
 use std::time::Duration;
@@ -88,7 +88,7 @@ fn probed_builder() -> ProbedBuilder {
         address: "b".to_owned(),
         is_named_by_host: true,
         response: Ok(ms(999)),
-        gloas_gap: None,
+        fork_gap: None,
     }
 }
 

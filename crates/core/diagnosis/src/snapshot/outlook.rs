@@ -45,7 +45,8 @@ impl Outlook {
         is_idle: bool,
     ) -> Outlook {
         let planned = history.planned.values().flat_map(|planned| planned.proposals.iter().copied());
-        let mut proposals: Vec<_> = planned.filter(|(at, _)| *at > slot).collect();
+        let is_ahead = |at: Slot| at > slot && spec.check_known(spec.epoch_of(at)).is_ok();
+        let mut proposals: Vec<_> = planned.filter(|(at, _)| is_ahead(*at)).collect();
         proposals.sort_unstable();
         let time = |slots: u64| cluster::words::duration(slots * spec.slot_duration_ms / 1000);
         let proposal = |(at, validator): &(Slot, ValidatorIndex)| {
@@ -79,7 +80,7 @@ impl Outlook {
         }));
 
         let attesting = history.planned.values().flat_map(|planned| &planned.attesting);
-        let attestation = attesting.filter(|at| **at > slot).min().copied();
+        let attestation = attesting.filter(|at| is_ahead(**at)).min().copied();
         Outlook { proposals, sync_members, quiet_slots, attestation, restart, is_idle, lines }
     }
 }

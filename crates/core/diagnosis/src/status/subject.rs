@@ -51,12 +51,13 @@ pub enum Subject {
     Bids,
     /// Most peers use builders, but this node is not configured to.
     BuilderSetting,
-    /// A scheduled fork needs a newer release.
+    /// A scheduled or active fork needs a newer release.
     Fork,
     /// The beacon nodes report different fork schedules, so they disagree on whether or when a network upgrade activates.
     ForkSchedule,
-    /// A component or setting is not ready for the Gloas fork, so the validators may miss duties or lose fees after it.
-    Gloas,
+    /// A component or setting is not ready for a fork, so the validators may miss duties or lose fees after it.
+    #[serde(rename = "Gloas")]
+    ForkReadiness,
     /// A signed exit is not being included on chain.
     Exit,
     /// The disk is filling up.
@@ -139,7 +140,7 @@ fn names(position: usize) -> [(Subject, &'static str); 67] {
         (Subject::BuilderSetting, "builder_setting"),
         (Subject::Fork, "fork"),
         (Subject::ForkSchedule, "fork_schedule"),
-        (Subject::Gloas, "gloas"),
+        (Subject::ForkReadiness, "gloas"),
         (Subject::Exit, "exit"),
         (Subject::Disk, "disk"),
         (Subject::Approval, "approval"),

@@ -20,7 +20,7 @@ pub enum Topic {
     Fees,
     ExitFiles,
     Machine,
-    Gloas,
+    Forks,
 }
 
 impl Topic {
@@ -38,7 +38,7 @@ impl Topic {
             Topic::Fees => "Fees",
             Topic::ExitFiles => "Exit files",
             Topic::Machine => "Machine",
-            Topic::Gloas => "Gloas fork",
+            Topic::Forks => "Forks",
         }
     }
 
@@ -57,7 +57,7 @@ impl Topic {
             Bids | BuilderSetting => Topic::Builders,
             Fees | LidoFees | ProposerConfig => Topic::Fees,
             Disk => Topic::Machine,
-            Gloas => Topic::Gloas,
+            Fork | ForkReadiness => Topic::Forks,
             Standstill | Slashed | Duties | Loss(_) | Rewards | Exit | Approval | Deposit | SyncCommittee => {
                 Topic::Cluster
             }

@@ -34,14 +34,17 @@ pub struct Verdict {
     pub problems: Vec<Finding>,
     /// Things that the operator has to do although nothing is wrong, such as approving a cluster change or making a backup.
     pub tasks: Vec<Finding>,
-    /// Whether the tests of readiness for the Gloas fork have passed, in machine-readable form. The last entry of `Verdict::facts` says the
-    /// same as text.
-    pub gloas: crate::gloas::ForkReadiness,
-    /// The Gloas fork's date and readiness, formatted for display.
-    pub gloas_text: String,
-    /// Why the readiness for a scheduled Gloas fork is not fully verified, and what to do.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gloas_help: Option<String>,
+    /// The next fork's name in lower case, or the active fork's if none is ahead.
+    pub fork: String,
+    /// The readiness for that fork. The last entry of `Verdict::facts` says the same as text.
+    #[serde(rename = "gloas")]
+    pub fork_readiness: crate::forks::ForkReadiness,
+    /// The fork's date and readiness, formatted for display.
+    #[serde(rename = "gloas_text")]
+    pub fork_text: String,
+    /// Why the readiness for a scheduled fork is not fully verified, and what to do.
+    #[serde(rename = "gloas_help", skip_serializing_if = "Option::is_none")]
+    pub fork_help: Option<String>,
     /// What the node is waiting for during startup, or `None` if it is not waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
@@ -61,6 +64,11 @@ impl Verdict {
     /// Returns true if any entry in `self.problems` is about `subject`, such as a particular peer or the disk.
     pub fn has(&self, subject: Subject) -> bool {
         self.problems.iter().any(|finding| finding.key == subject)
+    }
+
+    /// Whether the chain has reached a fork that the node's release does not support.
+    pub fn is_fork_unsupported(&self) -> bool {
+        self.problems.iter().any(|finding| finding.key == Subject::Fork && finding.level == Level::Wrong)
     }
 
     /// Whether the cluster can do without the node that produced this verdict, whose peer index is `me`. True if enough other nodes can

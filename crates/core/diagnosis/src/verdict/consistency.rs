@@ -18,7 +18,10 @@ const CHOICES: [&[fn(&mut Facts)]; 7] = [
         |facts| facts.readiness = Readiness::Brake,
         |facts| facts.readiness = Readiness::SharesExpired,
         |facts| facts.readiness = Readiness::LedgerClosed,
-        |facts| facts.readiness = Readiness::ForkAhead,
+        |facts| {
+            (facts.readiness, facts.forks.unsupported) =
+                (Readiness::ForkAhead, Some(crate::samples::unsupported_fork(86_400)))
+        },
         |facts| {
             (facts.readiness, facts.nodes[0].beacon_node) = (Readiness::BeaconNodeDown, Some(Condition::Down))
         },

@@ -1,26 +1,30 @@
 //! Tests of findings whose facts the simulator does not produce.
 
-use eth::Epoch;
+use eth::{Epoch, Fork};
 use reconfiguration::lifecycle::SharesState;
 
 use super::*;
 use crate::attempts::{Fault, FeeLoss, LostBids};
 use crate::facts::BackupNeed;
-use crate::gloas::{Gap, GapKinds};
+use crate::forks::{ForkDates, Gap, GapKinds};
 use crate::rewards::Shortfall;
 use crate::risk::{Degradation, Risk, StoredFile};
-use crate::samples::{fail, healthy, restart};
+use crate::samples::{fail, healthy, restart, scheduled};
 use crate::status::{Change, ChangeKind};
 
 type Plant = fn(&mut Facts);
 
 const FORK_S: u64 = 86_400;
 
+fn gloas() -> ForkDates {
+    scheduled(&[(Fork::Gloas, FORK_S)])
+}
+
 const GLOAS_CAUSES: [(Plant, &str); 7] = [
-    (|facts| facts.gloas_gaps = vec![Gap::ClientSignsNoPreferences], "did not sign proposer preferences"),
-    (|facts| facts.nodes[1].gloas_gaps = GapKinds(4), "The remote signer of operator 1 is not ready"),
-    (|facts| facts.nodes[2].gloas_gaps = GapKinds(1 << 16), "not verify that the beacon node of operator 2"),
-    (|facts| facts.nodes[3].lacks_gloas = true, "of operator 3 have not scheduled Gloas"),
+    (|facts| facts.fork_gaps = vec![Gap::ClientSignsNoPreferences], "did not sign proposer preferences"),
+    (|facts| facts.nodes[1].fork_gaps = GapKinds(4), "The remote signer of operator 1 is not ready"),
+    (|facts| facts.nodes[2].fork_gaps = GapKinds(1 << 16), "not verify that the beacon node of operator 2"),
+    (|facts| facts.nodes[3].unscheduled_fork = Some(Fork::Gloas), "of operator 3 have not scheduled Gloas"),
     (|facts| facts.are_builders_unlisted = true, "list is empty"),
     (|facts| facts.nodes[2].has_other_builders = true, "The builder list of operator 2 differs"),
     (|facts| facts.nodes[3].runs_charon = true, "Charon, used by operator 3"),
@@ -72,13 +76,13 @@ fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
 
 #[test]
 fn each_cause_of_a_loss_under_gloas_is_reported_from_the_day_on_which_the_fork_is_scheduled() {
-    let mut with_all = Facts { gloas_begins: Some(FORK_S), ..healthy(4) };
+    let mut with_all = Facts { forks: gloas(), ..healthy(4) };
     assert_eq!(diagnose(&with_all).problems, [], "a cluster that is ready");
     for (plant, words) in GLOAS_CAUSES {
         let mut facts = healthy(4);
         plant(&mut facts);
         assert_eq!(diagnose(&facts).problems, [], "the fork is not scheduled");
-        facts.gloas_begins = Some(FORK_S);
+        facts.forks = gloas();
         assert!(
             matches!(&diagnose(&facts).problems[..], [finding] if finding.cause.contains(words)),
             "{words}"
@@ -86,7 +90,10 @@ fn each_cause_of_a_loss_under_gloas_is_reported_from_the_day_on_which_the_fork_i
         plant(&mut with_all);
     }
     let verdict = diagnose(&with_all);
-    assert_eq!(verdict.to_do().filter(|finding| finding.key == Subject::Gloas).count(), GLOAS_CAUSES.len());
+    assert_eq!(
+        verdict.to_do().filter(|finding| finding.key == Subject::ForkReadiness).count(),
+        GLOAS_CAUSES.len()
+    );
     assert_eq!(
         verdict.title,
         format!("The cluster may lose fees after the Gloas fork at {}", cluster::utc_time(FORK_S))
@@ -98,26 +105,26 @@ fn each_cause_of_a_loss_under_gloas_is_reported_from_the_day_on_which_the_fork_i
 #[test]
 fn the_fork_always_has_one_line_with_its_date_and_the_readiness() {
     let line = |plant: Plant| {
-        let mut facts = Facts { gloas_begins: Some(FORK_S), has_passed_gloas_tests: true, ..healthy(4) };
+        let mut facts = Facts { forks: gloas(), has_passed_fork_tests: true, ..healthy(4) };
         plant(&mut facts);
         diagnose(&facts).facts.pop().expect("a line").replace(&cluster::utc_minute(FORK_S), "DATE")
     };
     assert_eq!(line(|_| ()), "Gloas fork: DATE, readiness checks passed");
     assert_eq!(line(|facts| facts.now = FORK_S), "Gloas fork: active since DATE, readiness checks passed");
     assert_eq!(
-        line(|facts| facts.has_passed_gloas_tests = false),
+        line(|facts| facts.has_passed_fork_tests = false),
         "Gloas fork: DATE, readiness not fully verified"
     );
     assert_eq!(
-        line(|facts| facts.gloas_gaps = vec![Gap::ClientSilent]),
+        line(|facts| facts.fork_gaps = vec![Gap::ClientSilent]),
         "Gloas fork: DATE, readiness not fully verified"
     );
-    assert_eq!(line(|facts| facts.gloas_gaps = vec![Gap::NoExecutionClient]), "Gloas fork: DATE, not ready");
+    assert_eq!(line(|facts| facts.fork_gaps = vec![Gap::NoExecutionClient]), "Gloas fork: DATE, not ready");
     assert_eq!(
-        line(|facts| facts.gloas_announced = facts.gloas_begins.take()),
+        line(|facts| facts.forks.missed = facts.forks.scheduled.pop()),
         "Gloas fork: announced for DATE, not ready"
     );
-    assert_eq!(line(|facts| facts.gloas_begins = None), "Gloas fork: not scheduled on this network");
+    assert_eq!(line(|facts| facts.forks.scheduled.clear()), "Gloas fork: not scheduled on this network");
     for (plant, words) in GLOAS_CAUSES {
         assert!(!line(plant).contains("checks passed"), "{words}");
     }
@@ -125,8 +132,11 @@ fn the_fork_always_has_one_line_with_its_date_and_the_readiness() {
 
 #[test]
 fn a_forgotten_fork_is_a_problem_of_a_node_that_goes_on_working() {
-    let verdict = diagnose(&Facts { gloas_announced: Some(FORK_S), ..healthy(4) });
-    assert!(verdict.has(Subject::Gloas));
+    let verdict = diagnose(&Facts {
+        forks: ForkDates { missed: gloas().scheduled.pop(), ..ForkDates::default() },
+        ..healthy(4)
+    });
+    assert!(verdict.has(Subject::ForkReadiness));
     assert_eq!((verdict.level, verdict.is_working), (Level::Poor, true));
 }
 
@@ -136,7 +146,7 @@ fn no_step_calls_for_a_second_suggestion_while_one_of_its_kind_is_open() {
         (|facts| facts.are_builders_unlisted = true, ChangeKind::Builders),
         (|facts| facts.nodes[2].has_other_builders = true, ChangeKind::Builders),
         (
-            |facts| facts.gloas_gaps = vec![Gap::BuildersNeverWin(vec!["a.example".into()], 9)],
+            |facts| facts.fork_gaps = vec![Gap::BuildersNeverWin(vec!["a.example".into()], 9)],
             ChangeKind::Builders,
         ),
         (|facts| fail(facts, Fault::Bids(LostBids::Spoiled)), ChangeKind::Builders),
@@ -144,7 +154,7 @@ fn no_step_calls_for_a_second_suggestion_while_one_of_its_kind_is_open() {
         (|facts| facts.nodes[2].has_other_lock = true, ChangeKind::ReplaceOperator),
     ];
     for (plant, kind) in cases {
-        let mut facts = Facts { gloas_begins: Some(FORK_S), ..healthy(4) };
+        let mut facts = Facts { forks: gloas(), ..healthy(4) };
         plant(&mut facts);
         assert!(diagnose(&facts).problems[0].step.contains("phalanx suggest"));
         let deadline_s = if kind == ChangeKind::Builders { FORK_S } else { 7 * FORK_S };
@@ -343,18 +353,18 @@ fn a_cluster_that_waits_for_a_starting_node_is_not_said_to_survive_another_failu
 #[test]
 fn a_readiness_that_is_not_verified_has_a_reason_and_a_next_step() {
     let help = |plant: Plant| {
-        let mut facts = Facts { gloas_begins: Some(FORK_S), has_passed_gloas_tests: true, ..healthy(4) };
+        let mut facts = Facts { forks: gloas(), has_passed_fork_tests: true, ..healthy(4) };
         plant(&mut facts);
-        diagnose(&facts).gloas_help
+        diagnose(&facts).fork_help
     };
 
-    assert_eq!([help(|_| ()), help(|facts| facts.gloas_begins = None)], [None, None]);
+    assert_eq!([help(|_| ()), help(|facts| facts.forks.scheduled.clear())], [None, None]);
     assert_eq!(
-        help(|facts| facts.has_passed_gloas_tests = false).as_deref(),
+        help(|facts| facts.has_passed_fork_tests = false).as_deref(),
         Some("The node has not run its tests yet. Wait a few minutes, or run `phalanx check` to test now.")
     );
     assert_eq!(
-        help(|facts| facts.gloas_gaps = vec![Gap::ClientSilent]),
+        help(|facts| facts.fork_gaps = vec![Gap::ClientSilent]),
         Some(Gap::ClientSilent.advice().sentences())
     );
 }

@@ -47,7 +47,7 @@ fn the_verdict_keeps_its_keys_and_has_the_margin() {
                 "Operator 2 is offline", "1 validator active", "1 of 1 attestation succeeded in recent epochs",
                 "Gloas fork: not scheduled on this network",
             ],
-            "gloas": "untested", "gloas_text": "not scheduled on this network",
+            "fork": "gloas", "gloas": "untested", "gloas_text": "not scheduled on this network",
             "margin": { "nodes": 3, "able": 2, "starting": 0, "needed": 2, "text": margin },
             "nodes": [node(0, "able", "works"), node(1, "able", "works"), node(2, "disconnected", "is offline")],
             "troubles": [{
@@ -153,10 +153,6 @@ fn the_worst_problem_gives_the_title() {
     assert_eq!(
         shown(4, |facts| facts.beacon_nodes.push(("http://two".to_owned(), Condition::Behind))),
         "Poor, working: Beacon node http://two is behind the chain"
-    );
-    assert_eq!(
-        shown(4, |facts| facts.readiness = Readiness::ForkAhead),
-        "Poor, working: The next fork requires a Phalanx upgrade"
     );
     assert_eq!(shown(4, |facts| facts.active = 0), "Poor, working: No active validators");
     assert_eq!(

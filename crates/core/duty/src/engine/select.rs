@@ -55,12 +55,7 @@ impl Engine {
         let RequestItem { duty, validator, signed, signature } = item;
         let key = self.view().key_of(validator)?;
         let assignment = signed.assignment(key);
-        if self.window.is_ahead(duty, self.now) {
-            return Err(Reason::TooEarly);
-        }
-        if !self.window.admits(duty, self.now) {
-            return Err(Reason::Expired);
-        }
+        self.window.check(duty, self.now)?;
         if !is_subcommittee(assignment.subcommittee) {
             return Err(Reason::WrongCommittee);
         }

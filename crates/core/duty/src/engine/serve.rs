@@ -59,12 +59,7 @@ impl Engine {
     }
 
     fn check_requested_duty(&self, duty: Duty) -> Result<(), Reason> {
-        if self.window.is_ahead(duty, self.now) {
-            return Err(Reason::TooEarly);
-        }
-        if !self.window.admits(duty, self.now) {
-            return Err(Reason::Expired);
-        }
+        self.window.check(duty, self.now)?;
         let nobody = steps(duty.kind).has_no_validator(self.view(), duty.slot);
         if nobody { Err(Reason::NotOurDuty) } else { Ok(()) }
     }

@@ -149,7 +149,7 @@ impl Engine {
             is_leaving: self.leaves_since.is_some(),
             sent_at: self.now,
             echo: self.presence.echo(peer, self.now),
-            next_in_ms: Some(self.next_status_in_ms()),
+            next_in_ms: self.next_status_in_ms(),
         };
         Output::SendMessage { to: To::Peer(peer), message: PeerMessage::Status(status) }
     }

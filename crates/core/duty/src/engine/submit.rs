@@ -93,15 +93,12 @@ impl Engine {
         roots: &mut SigningRoots<'_>,
     ) -> Result<SubmittedItem, Reason> {
         let Submitted { duty, key, signed, signature, selection } = item;
-        if self.window.is_ahead(duty, self.now) {
-            return Err(Reason::TooEarly);
-        }
-        if !self.window.admits(duty, self.now) {
+        match self.window.check(duty, self.now) {
             // After a restart of the node, Teku's client sends the preferences of the whole epoch, and repeats those that are refused.
-            if duty.kind == DutyKind::ProposerPreferences {
+            Err(Reason::Expired) if duty.kind == DutyKind::ProposerPreferences => {
                 return Ok(SubmittedItem::Known);
             }
-            return Err(Reason::Expired);
+            checked => checked?,
         }
         let signing_root = roots.of(&signed);
         self.admit_signature(duty, &key, signing_root)?;

@@ -59,6 +59,11 @@ impl Reason {
             Reason::Expired => {
                 entry!("expired", "The duty's deadline has passed", "Check the clocks and the system load.")
             }
+            Reason::UnknownFork => entry!(
+                "unknown_fork",
+                "The slot belongs to a fork that this release does not support",
+                "Upgrade Phalanx."
+            ),
             Reason::BeaconNodeSilent => entry!(
                 "beacon_node_silent",
                 "The beacon node did not provide the duty data",

@@ -28,6 +28,10 @@ impl Schedule {
         let slot = window.slot_at(now);
         let epoch = window.spec().epoch_of(slot);
         let mut wanted = Vec::new();
+        if window.spec().check_known(epoch).is_err() {
+            return wanted;
+        }
+
         if self.is_stale(window, epoch, slot) {
             wanted.push(epoch);
         }

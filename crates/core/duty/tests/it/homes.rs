@@ -76,7 +76,7 @@ pub(crate) fn ready(node: &Node, round_trip_ms: i64) -> PeerStatus {
         needs_full_blocks: false,
         has_slow_lines: false,
         is_leaving: false,
-        next_in_ms: None,
+        next_in_ms: 0,
         sent_at: node.now,
         echo: Some(node.now.plus_ms(-round_trip_ms)),
     }

@@ -2,7 +2,9 @@
 
 use cluster::GroupKey;
 use duty::{Duty, DutyKind, EngineEvent, Output, Publication, Reason, Signed, Submission};
-use eth::{Address, Fork, ProposerPreferences, Root, SignedProposerPreferences, Slot};
+use eth::{
+    Address, Epoch, Fork, NewerFork, ProposerPreferences, Root, SignedProposerPreferences, Slot, Spec,
+};
 use sim::world::chain::FEE_RECIPIENT;
 use sim::world::fake::group_sign;
 
@@ -13,7 +15,11 @@ const EARLY_DUTY: Duty = Duty::new(SLOT, DutyKind::ProposerPreferences);
 
 /// A node of a chain of Gloas an epoch before a validator of the cluster proposes.
 fn before(fork: Fork) -> (Node, GroupKey, ProposerPreferences) {
-    let mut node = Node::started(&settings(), (2, 6_000), |config| config.spec = spec(fork));
+    before_on(spec(fork))
+}
+
+fn before_on(spec: Spec) -> (Node, GroupKey, ProposerPreferences) {
+    let mut node = Node::started(&settings(), (2, 6_000), |config| config.spec = spec);
     (0..3).for_each(|epoch| _ = node.resolve(epoch));
     let proposer = node.chain.proposer(SLOT).expect("one proposes in every fourth slot");
     let preferences = ProposerPreferences {
@@ -54,6 +60,16 @@ fn preferences_are_signed_ahead_and_again_after_a_reorganisation() {
         let complete = node.completed(EARLY_DUTY, key, &Signed::ProposerPreferences(message));
         let signature = group_sign(&key, Signed::ProposerPreferences(message).signing_root(&node.spec));
         assert_eq!(published(&complete), [SignedProposerPreferences { message, signature }]);
+    }
+}
+
+#[test]
+fn preferences_for_a_slot_of_an_unknown_fork_are_refused() {
+    for (epoch, expected, sent) in [(1, Err(Reason::UnknownFork), 0), (2, Ok(()), 1)] {
+        let newer_fork = Some(NewerFork { epoch: Epoch(epoch), name: "izar".to_owned() });
+        let (mut node, key, preferences) = before_on(Spec { newer_fork, ..spec(Fork::LATEST) });
+        let own = hand_in(&mut node, &key, preferences);
+        assert_eq!((own.received(), own.sent().len()), (vec![expected], sent));
     }
 }
 

@@ -51,9 +51,9 @@ fn queries_keep_their_form() {
     let (lock, id) = (scene.lock.lock_hash, id.0);
     let json = format!(r#"{{"lock":"{lock}","has":{{"{id}":{{"suggestion":[1],"approval":[0,1]}}}}}}"#);
     let query = Query::of(&scene.pools[2]);
-    let written = json.replace("}}}", r#"}},"knows_exit_files":true,"knows_builders":true}"#);
-    assert_eq!(serde_json::to_string(&query).expect("it is written"), written);
-    assert_eq!(serde_json::from_str::<Query>(&written).expect("it is read"), query);
+    assert_eq!(serde_json::to_string(&query).expect("it is written"), json);
+    let with_unknown_fields = json.replace("}}}", r#"}},"knows_exit_files":true,"knows_builders":true}"#);
+    assert_eq!(serde_json::from_str::<Query>(&with_unknown_fields).expect("it is read"), query);
 
     let files = scene.suggest(1, crate::scene::exit_files());
     let content = serde_json::to_string(scene.pools[1].entry(files).expect("it is known").content());
@@ -95,10 +95,9 @@ fn a_list_of_builders_keeps_its_form() {
         serde_json::from_str(list).expect("it is read"),
         &[],
     ));
-    let start = format!(r#"{{"lock":"{}","has":{{}},"knows_exit_files":true"#, scene.lock.lock_hash);
+    let start = format!(r#"{{"lock":"{}","has":{{}}"#, scene.lock.lock_hash);
     let signed = "0x7ea4e3dad54f18c433b86a300c430d470892b39c0414dea5001fb2dbdd3b0383";
-    let written =
-        format!(r#"{start},"knows_builders":true,"builders":{{"list":{list},"signed":"{signed}"}}}}"#);
+    let written = format!(r#"{start},"builders":{{"list":{list},"signed":"{signed}"}}}}"#);
     assert_eq!(serde_json::to_string(&query).expect("it is written"), written);
 
     scene.suggest(1, content);

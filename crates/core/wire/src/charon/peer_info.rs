@@ -42,8 +42,8 @@ pub struct PeerInfo {
     /// The operator indices of the nodes that the sender depends on as relays. For each peer that the sender can reach only through one
     /// other cluster node, the list has that relaying node's index. So an index appears twice if that node is the only route to two peers.
     pub sole_relays: Vec<u8>,
-    /// A bitmask of the peer's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5).
-    pub gloas_gaps: u32,
+    /// A bitmask of the peer's components that are not known to be ready for the forks (docs/protocol/wire.md 2.5).
+    pub fork_gaps: u32,
     /// The latest slot in which the sender failed to sign, for a cause that its operator has since marked as fixed with `phalanx status
     /// --dismiss`. The other nodes then stop warning about that failure.
     pub repaired_slot: Option<u64>,
@@ -51,6 +51,8 @@ pub struct PeerInfo {
     pub ability: Option<Ability>,
     /// Whether the peer's software can remove validators from a running cluster, and import existing ones.
     pub moves_validators: bool,
+    /// The number of the newest fork that the peer's software supports, if it reports one.
+    pub latest_fork: Option<u64>,
 }
 
 /// A node's own assessment of whether it can sign the next duty. The discriminants are the wire values.
@@ -99,10 +101,11 @@ impl PeerInfo {
             next_lock_hash: self.next_lock_hash.clone(),
             last_fork_epoch: self.last_fork_epoch,
             sole_relays: self.sole_relays.clone(),
-            gloas_gaps: self.gloas_gaps,
+            fork_gaps: self.fork_gaps,
             repaired_slot: self.repaired_slot,
             ability: self.ability.map(|ability| ability as u32),
             moves_validators: self.moves_validators,
+            latest_fork: self.latest_fork,
         };
         info.encode_to_vec()
     }
@@ -135,10 +138,11 @@ impl PeerInfo {
             next_lock_hash: info.next_lock_hash,
             last_fork_epoch: info.last_fork_epoch,
             sole_relays: info.sole_relays.into_iter().take(u8::MAX.into()).collect(),
-            gloas_gaps: info.gloas_gaps,
+            fork_gaps: info.fork_gaps,
             repaired_slot: info.repaired_slot,
             ability: info.ability.and_then(Ability::from_number),
             moves_validators: info.moves_validators,
+            latest_fork: info.latest_fork,
         })
     }
 
@@ -238,10 +242,11 @@ mod tests {
             next_lock_hash: None,
             last_fork_epoch: None,
             sole_relays: Vec::new(),
-            gloas_gaps: 0,
+            fork_gaps: 0,
             repaired_slot: None,
             ability: None,
             moves_validators: false,
+            latest_fork: None,
         }
     }
 
@@ -317,8 +322,15 @@ mod tests {
     }
 
     #[test]
-    fn the_gaps_for_gloas_follow_the_fields_that_older_programs_know() {
-        let reported = PeerInfo { gloas_gaps: 4, ..info() };
+    fn the_latest_fork_follows_the_fields_that_older_programs_know() {
+        let reported = PeerInfo { latest_fork: Some(eth::Fork::Heze.number()), ..info() };
+        assert_eq!(reported.encode(), [&info().encode()[..], b"\xa0\x3f\x08"].concat());
+        assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
+    }
+
+    #[test]
+    fn the_fork_gaps_follow_the_fields_that_older_programs_know() {
+        let reported = PeerInfo { fork_gaps: 4, ..info() };
         assert_eq!(reported.encode(), [&info().encode()[..], b"\xf8\x3e\x04"].concat());
         assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
     }

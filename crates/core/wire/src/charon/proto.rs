@@ -60,12 +60,12 @@ pub(crate) struct PeerInformation {
     /// sign after a stored epoch.
     #[prost(bool, tag = "1006")]
     pub(crate) has_promised: bool,
-    /// A bitmask of the sender's components that are not known to be ready for Gloas (docs/protocol/wire.md 2.5).
+    /// A bitmask of the sender's components that are not known to be ready for the forks (docs/protocol/wire.md 2.5).
     ///
     /// Bits 0 to 4 mean "not ready" for a beacon node, the validator client, a remote signer, a builder and the execution client, in that
     /// order. Bits 16 to 20 mean "unknown" for the same components.
     #[prost(uint32, tag = "1007")]
-    pub(crate) gloas_gaps: u32,
+    pub(crate) fork_gaps: u32,
     /// Whether the sender currently accepts builder blocks, if its operator has not set `builder-api`. `None` if the operator has set that
     /// option.
     ///
@@ -87,6 +87,9 @@ pub(crate) struct PeerInformation {
     /// Whether the sender's software can remove validators from a running cluster, and import existing ones.
     #[prost(bool, tag = "1011")]
     pub(crate) moves_validators: bool,
+    /// The number of the newest fork that the sender's software supports. Without this field, it is Gloas.
+    #[prost(uint64, optional, tag = "1012")]
+    pub(crate) latest_fork: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

@@ -130,7 +130,7 @@ fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
             | flag(status.echo.is_some(), HAS_ECHO)
             | flag(status.has_slow_lines, HAS_SLOW_LINES)
             | flag(status.is_leaving, IS_LEAVING)
-            | flag(status.next_in_ms.is_some(), HAS_NEXT),
+            | flag(status.next_in_ms > 0, HAS_NEXT),
     );
     out.extend(std::iter::once(status.sent_at).chain(status.echo).flat_map(|time| time.0.to_le_bytes()));
     put_optional(status.votes_from.map(|slot| slot.0), out);
@@ -139,7 +139,9 @@ fn put_status(status: &PeerStatus, out: &mut Vec<u8>) {
     for duty in failed {
         put_duty(*duty, out);
     }
-    out.extend(status.next_in_ms.into_iter().flat_map(u16::to_le_bytes));
+    if status.next_in_ms > 0 {
+        out.extend(status.next_in_ms.to_le_bytes());
+    }
 }
 
 impl Codec {
@@ -266,7 +268,7 @@ fn read_status(reader: &mut Reader<'_>) -> Result<PeerStatus, Reject> {
             failed.push(Duty::new(slot, kind));
         }
     }
-    let next_in_ms = if flags & HAS_NEXT != 0 { Some(u16::from_le_bytes(reader.array()?)) } else { None };
+    let next_in_ms = if flags & HAS_NEXT != 0 { u16::from_le_bytes(reader.array()?) } else { 0 };
     reader.skip_extension()?;
     Ok(PeerStatus {
         votes_from,

@@ -121,7 +121,7 @@ fn a_status_names_failed_duties_and_leaves_out_what_is_unknown() {
         needs_full_blocks: true,
         has_slow_lines: false,
         is_leaving: false,
-        next_in_ms: None,
+        next_in_ms: 0,
         sent_at: Time(1),
         echo: None,
     };
@@ -143,8 +143,7 @@ fn leaving_is_flag_8_of_a_status() {
 
 #[test]
 fn flag_16_of_a_status_appends_the_time_until_the_next() {
-    let status =
-        PeerStatus { votes_from: None, next_in_ms: Some(6_000), sent_at: Time(1), echo: None, ..status() };
+    let status = PeerStatus { votes_from: None, next_in_ms: 6_000, sent_at: Time(1), echo: None, ..status() };
     pin(&PeerMessage::Status(status), &[2, 16, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x70, 0x17]);
 }
 

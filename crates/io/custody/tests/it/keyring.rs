@@ -176,6 +176,17 @@ fn exits_registrations_and_deposits_need_consent() {
     }
 }
 
+#[test]
+fn nothing_of_an_unknown_fork_can_be_ordered() {
+    let key = lock(1)[0].0;
+    let spec =
+        Spec { newer_fork: Some(eth::NewerFork { epoch: Epoch(2), name: "izar".to_owned() }), ..spec() };
+    assert!(SigningOrder::unslashable([(key, reveal(1))], &spec, soon()).is_ok());
+
+    let refused = SigningOrder::unslashable([(key, reveal(1)), (key, reveal(2))], &spec, soon());
+    assert_eq!(refused.expect_err("its domain is unknown"), NeedsAuthorization::Upgrade);
+}
+
 #[tokio::test]
 async fn harmless_messages_need_no_permit_and_slashable_ones_do() {
     let lock = lock(2);

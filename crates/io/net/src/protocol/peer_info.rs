@@ -54,9 +54,10 @@ impl LocalPeerInfo {
             next_lock_hash: None,
             last_fork_epoch: None,
             sole_relays: Vec::new(),
-            gloas_gaps: 0,
+            fork_gaps: 0,
             repaired_slot: None,
             moves_validators: true,
+            latest_fork: Some(eth::Fork::LATEST.number()),
             ability: Some(Ability::Waits),
             release: about.version.clone(),
         };

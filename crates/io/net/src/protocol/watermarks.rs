@@ -2,7 +2,7 @@
 //! highest epochs and slot that they have seen it sign.
 //!
 //! The response goes back on the query's own stream. If an operator runs two nodes with the same peer ID, a new stream could reach the one
-//! that did not ask. The stream stays open for the next query, except to 0.8.0.
+//! that did not ask. The stream stays open for the next query.
 
 use bytes::Bytes;
 use duty::{WatermarkQuery, WatermarkReply};
@@ -104,7 +104,7 @@ impl WatermarkClient {
 
     /// A stream is reused only after a whole response, so no response can be taken for that of a later query.
     async fn exchange(&self, request: Frame, session: Option<u64>) -> Result<Bytes, RequestError> {
-        let (requester, class) = (&self.requester, Class::Watermarks);
+        let requester = &self.requester;
 
         let idle = self.idle.lock().take().filter(|(opened_in, _)| *opened_in == session);
         if let Some((_, mut stream)) = idle {
@@ -115,11 +115,7 @@ impl WatermarkClient {
             }
         }
 
-        let (protocol, mut stream) =
-            requester.open(class.shared_protocol().into_iter().chain([class.protocol()]).collect()).await?;
-        if protocol == class.protocol() {
-            return requester.send(stream, || request).await;
-        }
+        let (_, mut stream) = requester.open(vec![Class::Watermarks.protocol()]).await?;
         requester
             .exchange(&mut stream, &request)
             .await

@@ -195,8 +195,8 @@ impl HttpResponse {
         }
     }
 
-    pub(super) fn lacks_gloas(&self, signer: String) -> SignerError {
-        SignerError::LacksGloas { signer, status: self.status.as_u16(), message: self.message() }
+    pub(super) fn lacks_fork(&self, signer: String, fork: eth::Fork) -> SignerError {
+        SignerError::LacksFork { signer, fork, status: self.status.as_u16(), message: self.message() }
     }
 }
 

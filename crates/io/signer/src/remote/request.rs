@@ -164,19 +164,27 @@ impl<'a> Request<'a> {
         Some(Request { fork_info: self.fork_info, signing_root: self.signing_root, content })
     }
 
-    /// Returns the operator-facing name of this kind of message, if Gloas added or changed its type.
-    pub(super) fn gloas_kind(&self) -> Option<&'static str> {
+    /// Returns the fork that the request names and the operator-facing name of its kind of message, if that fork is Gloas or a later one.
+    pub(super) fn fork_and_kind(&self) -> Option<(Fork, &'static str)> {
         match &self.content {
-            Content::BlockV2 { beacon_block } if beacon_block.version >= Fork::Gloas => Some("blocks"),
-            Content::AggregateAndProofV2 { aggregate_and_proof }
-                if aggregate_and_proof.version >= Fork::Gloas =>
-            {
-                Some("aggregates")
+            Content::BlockV2 { beacon_block: it } if it.version >= Fork::Gloas => {
+                Some((it.version, "blocks"))
             }
-            Content::ExecutionPayloadEnvelope { .. } => Some("payloads"),
-            Content::PayloadAttestationMessage { .. } => Some("payload attestations"),
-            Content::ProposerPreferences { .. } => Some("proposer preferences"),
-            Content::BuilderRequestAuth { .. } => Some("builder requests"),
+            Content::AggregateAndProofV2 { aggregate_and_proof: it } if it.version >= Fork::Gloas => {
+                Some((it.version, "aggregates"))
+            }
+            Content::ExecutionPayloadEnvelope { execution_payload_envelope: it } => {
+                Some((it.version, "payloads"))
+            }
+            Content::PayloadAttestationMessage { payload_attestation_message: it } => {
+                Some((it.version, "payload attestations"))
+            }
+            Content::ProposerPreferences { proposer_preferences: it } => {
+                Some((it.version, "proposer preferences"))
+            }
+            Content::BuilderRequestAuth { builder_request_auth: it } => {
+                Some((it.version, "builder requests"))
+            }
             _ => None,
         }
     }

@@ -160,7 +160,7 @@ pub(super) fn is_final(error: &SignerError) -> bool {
             SignerError::WrongSignature { .. }
                 | SignerError::NoShare { .. }
                 | SignerError::NoRequest { .. }
-                | SignerError::LacksGloas { .. }
+                | SignerError::LacksFork { .. }
                 | SignerError::Failed { status: 400 | 413 | 422, .. }
         )
 }

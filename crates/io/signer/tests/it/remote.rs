@@ -7,7 +7,7 @@ use custody::{Error, Message, Signer, SignerError, SigningOrder};
 use duty::Signed;
 use eth::{Epoch, Fork, Genesis, Preset, PublicKeyBytes, SignatureBytes, Spec, Version};
 use serde_json::json;
-use signer::{GloasSupport, RemoteSigner, RemoteSignerConfig};
+use signer::{ForkSupport, RemoteSigner, RemoteSignerConfig};
 use tokio::net::{TcpSocket, TcpStream};
 use url::Url;
 
@@ -98,18 +98,18 @@ async fn each_rejection_has_its_error_and_help() {
 
 #[tokio::test]
 async fn a_signer_that_refuses_the_types_of_a_scheduled_gloas_is_found_without_a_signature() {
-    let lacks = |kind| GloasSupport::Lacks([kind].into());
+    let lacks = |kind| ForkSupport::Lacks([kind].into());
     for (refused, status, expected) in [
-        ("no request has this", 400, GloasSupport::Complete),
+        ("no request has this", 400, ForkSupport::Complete),
         ("BLOCK_V2", 400, lacks("blocks")),
         ("EXECUTION_PAYLOAD_ENVELOPE", 500, lacks("payloads")),
         ("PROPOSER_PREFERENCES", 400, lacks("proposer preferences")),
         ("BUILDER_REQUEST_AUTH", 422, lacks("builder requests")),
         ("PAYLOAD_ATTESTATION_MESSAGE", 400, lacks("payload attestations")),
         ("AGGREGATE_AND_PROOF_V2", 400, lacks("aggregates")),
-        ("type", 400, GloasSupport::Unknown { status: Some(400) }),
-        ("GLOAS", 200, GloasSupport::Unknown { status: Some(200) }),
-        ("GLOAS", 503, GloasSupport::Unknown { status: Some(503) }),
+        ("type", 400, ForkSupport::Unknown { status: Some(400) }),
+        ("GLOAS", 200, ForkSupport::Unknown { status: Some(200) }),
+        ("GLOAS", 503, ForkSupport::Unknown { status: Some(503) }),
     ] {
         let server = Server::start(move |request| {
             response(if request.body.contains(refused) { status } else { 404 }, "")
@@ -120,11 +120,37 @@ async fn a_signer_that_refuses_the_types_of_a_scheduled_gloas_is_found_without_a
             scheduled.epoch = Epoch(1_000);
         }
         let signer = RemoteSigner::new(config(&server.url), &lock(1), spec.clone()).expect("a sound address");
-        assert_eq!(signer.test_gloas(&spec, Epoch(1_000)).await, expected, "{refused}");
+        assert_eq!(signer.test_fork(&spec, Epoch(1_000)).await, expected, "{refused}");
         let received = server.received();
         let nobody = format!("POST /api/v1/eth2/sign/0xc0{} ", "00".repeat(47));
         assert!(received.iter().all(|request| request.head.starts_with(&nobody)), "{received:?}");
     }
+}
+
+#[tokio::test]
+async fn signatures_under_gloas_do_not_prove_support_for_heze() {
+    let server = Server::start(|request| match request.head.contains("sign/0xc0") {
+        _ if request.body.contains("HEZE") && request.body.contains("PROPOSER_PREFERENCES") => {
+            response(400, "")
+        }
+        true => response(404, ""),
+        false => response(200, ""),
+    })
+    .await;
+    let spec = "heze@1000".parse::<eth::LocalForks>().expect("a schedule").apply(spec());
+    let signer = RemoteSigner::new(config(&server.url), &lock(1), spec.clone()).expect("a sound address");
+
+    let preferences = [(key(1), Message::Duty(Signed::ProposerPreferences(Default::default())))];
+    signer
+        .sign(SigningOrder::unslashable(preferences, &spec, Instant::now() + TIMEOUT).expect("harmless"))
+        .await;
+    assert_eq!(signer.take_fork_responses(), [(Fork::Gloas, "proposer preferences", ForkSupport::Complete)]);
+
+    assert_eq!(signer.test_fork(&spec, Epoch(0)).await, ForkSupport::Complete);
+    assert_eq!(
+        signer.test_fork(&spec, Epoch(1_000)).await,
+        ForkSupport::Lacks(["proposer preferences"].into())
+    );
 }
 
 #[tokio::test]
@@ -134,14 +160,14 @@ async fn a_limit_on_the_size_of_requests_is_found_and_a_signer_without_one_gets_
         scheduled.epoch = Epoch(1_000);
     }
     for (limit, expected, large_requests) in
-        [(1 << 20, GloasSupport::LimitsSize, 2), (32 << 20, GloasSupport::Complete, 1)]
+        [(1 << 20, ForkSupport::LimitsSize, 2), (32 << 20, ForkSupport::Complete, 1)]
     {
         let server =
             Server::start(move |request| response(if request.body.len() > limit { 413 } else { 404 }, ""))
                 .await;
         let signer = RemoteSigner::new(config(&server.url), &lock(1), spec.clone()).expect("a sound address");
         for _ in 0..2 {
-            assert_eq!(signer.test_gloas(&spec, Epoch(1_000)).await, expected);
+            assert_eq!(signer.test_fork(&spec, Epoch(1_000)).await, expected);
         }
         assert_eq!(
             server.received().iter().filter(|request| request.body.len() > 1 << 20).count(),

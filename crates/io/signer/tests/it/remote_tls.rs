@@ -184,7 +184,7 @@ async fn a_failed_handshake_reloads_the_certificates_for_the_next_request() {
 
     // Like a request for a signature, the readiness probe does not look at the files first.
     for status in [None, Some(200)] {
-        assert_eq!(node.test_gloas(&spec(), eth::Epoch(0)).await, signer::GloasSupport::Unknown { status });
+        assert_eq!(node.test_fork(&spec(), eth::Epoch(0)).await, signer::ForkSupport::Unknown { status });
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) struct Review {
 /// Creates a new version of the cluster's list of block builders, containing `builders`. Its timestamp is later than that of the list
 /// stored in `data`, so that it counts as the newer version.
 pub(super) fn next_list(data: &DataDirectory, builders: Vec<Builder>) -> BuilderList {
-    let after_present = store::builders::read(data).timestamp.saturating_add(1);
+    let after_present = store::builders::read_stored(data).timestamp.saturating_add(1);
     BuilderList { timestamp: unix_now().max(after_present), builders }
 }
 

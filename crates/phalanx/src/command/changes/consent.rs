@@ -153,7 +153,7 @@ impl CheckedChange {
             ),
             Content::Builders(list) => {
                 let builders::Review { lines, notes, warnings } =
-                    builders::review(&store::builders::read(&pending_changes.node.data()), list)?;
+                    builders::review(&pending_changes.builders(), list)?;
                 Ok(CheckedChange { lines, notes, warnings, ..CheckedChange::new(pending_changes, approver) })
             }
             Content::RemoveValidators(_) => CheckedChange::of_removal(

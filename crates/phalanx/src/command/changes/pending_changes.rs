@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
 use cluster::Roster;
+use cluster::builders::BuilderList;
 use cluster::{Lock, NodeKey, OperatorName};
 use error_help::Explanation;
 use reconfiguration::{Content, Entry, InEffect, State, SuggestionPool};
@@ -41,7 +42,8 @@ const NOT_RUNNING: &str =
 ///
 /// The result's `leaving` field stays empty, because only the running node knows which validators are exiting.
 fn in_effect(node: &NodeFiles, pool: &SuggestionPool) -> InEffect {
-    let mut in_effect = InEffect { builders: store::builders::read(&node.data()), ..InEffect::default() };
+    let builders = store::builders::read(&node.data(), &pool.lock().definition);
+    let mut in_effect = InEffect { builders, ..InEffect::default() };
 
     // Verifying the registrations takes seconds in a large cluster. A damaged file is reported by the command that would sign.
     let mut entries = pool.entries().into_iter();
@@ -81,6 +83,10 @@ impl<'a> PendingChanges<'a> {
 
     pub(super) fn pool(&self) -> &SuggestionPool {
         &self.stored.pool
+    }
+
+    pub(super) fn builders(&self) -> BuilderList {
+        store::builders::read(&self.node.data(), &self.lock.definition)
     }
 
     pub(super) fn ledger(&self) -> LedgerControl {

@@ -47,7 +47,7 @@ pub(in crate::command) struct Addresses {
 /// Returns true if the suggested cluster change sets the builder list to exactly the builders that the cluster has already agreed on.
 pub(in crate::command) fn keeps_the_builders(suggestion: &CheckedSuggestion<'_>) -> bool {
     let Content::Builders(new) = suggestion.entry.content() else { return false };
-    let present = store::builders::read(&suggestion.pending_changes.node.data());
+    let present = suggestion.pending_changes.builders();
     // An agreed empty list is a decision, unlike the empty list with which a cluster begins.
     present != BuilderList::default() && present.builders == new.builders
 }

@@ -8,6 +8,7 @@ pub(in crate::command) use cluster::words::eth;
 use cluster::{AddressText, Addresses, Definition, Lock, OperatorEntry, OperatorName, ValidatorAddresses};
 use diagnosis::lido;
 use eth::Address;
+use store::builders::InitialBuilders;
 
 use crate::terminal::one_line;
 
@@ -64,10 +65,21 @@ fn head(kind: &str, definition: &Definition) -> Vec<String> {
         lines.push(row("deposits", format!("{} ETH each{kind}", amounts.join(", "))));
         lines.push(row("to activate", payments(definition)));
     }
+    if !definition.builder_urls.is_empty() {
+        lines.push(row("builders", builders(definition)));
+    }
     if let Some(creator) = definition.creator.address.address() {
         lines.push(row("creator", format!("{creator}, {}", signed(&definition.creator.config_signature))));
     }
     lines
+}
+
+fn builders(definition: &Definition) -> String {
+    let InitialBuilders { list, unusable } = InitialBuilders::of(definition);
+    let usable = list.builders.into_iter().map(|builder| builder.url);
+    let ignored =
+        unusable.into_iter().map(|(position, problem)| format!("number {position} is ignored ({problem})"));
+    usable.chain(ignored).collect::<Vec<_>>().join(", ")
 }
 
 fn operators(definition: &Definition) -> Vec<String> {

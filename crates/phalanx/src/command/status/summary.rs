@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cluster::words::{count, duration, eth_cut};
 use diagnosis::banner::{Banner, Problem, Severity};
+use diagnosis::forks::fork_label;
 use diagnosis::status::{ClusterState, NodeState, NodeStatus, Outcome, Peer, Restart};
 use diagnosis::validator_status::{NextStage, Stage};
 use earnings::LastDay;
@@ -44,9 +45,13 @@ pub(super) fn paragraphs(status: &NodeStatus, figures: &Figures, dashboard: &str
     let problems: Vec<String> = problems.iter().map(|it| problem(it, now(status))).collect();
     let split = status.beacon_nodes.iter().flat_map(|nodes| &nodes.split).map(|line| one_line(line));
 
+    let fork = fork_label(&status.verdict.fork);
     let mut rows = key_figures(status, figures);
+    rows.push((&fork, status.verdict.fork_text.clone()));
+    rows.extend(status.verdict.fork_help.clone().map(|help| ("", help)));
+    rows.retain(|(_, text)| !text.is_empty());
     rows.push(("Dashboard", dashboard.to_owned()));
-    let rows = rows.iter().map(|(label, text)| format!("{label:<14}{}", one_line(text)));
+    let rows = rows.iter().map(|(label, text)| format!("{:<13} {}", one_line(label), one_line(text)));
 
     let mut paragraphs = vec![
         one_line(&headline),
@@ -111,6 +116,11 @@ fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, Str
     let mut rows =
         Vec::from_iter(figures.stake.as_ref().map(|stake| ("Validators", validators(stake, status))));
 
+    // The node no longer follows the duties, so its figures would be those from before the fork.
+    if verdict.is_fork_unsupported() {
+        return rows;
+    }
+
     // The day's figures lag by two epochs, so they would hide an outage that has just begun.
     let last_day = figures.earnings.as_ref().and_then(|earnings| last_day(earnings, status));
     let mut recent = Vec::new();
@@ -138,10 +148,6 @@ fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, Str
     if open > 0 {
         rows.push(("Changes", format!("{open} pending, see `phalanx changes`")));
     }
-    rows.push(("Gloas fork", verdict.gloas_text.clone()));
-    rows.extend(verdict.gloas_help.clone().map(|help| ("", help)));
-
-    rows.retain(|(_, text)| !text.is_empty());
     rows
 }
 
@@ -320,13 +326,14 @@ mod tests {
     #[test]
     fn a_block_missed_in_the_last_day_and_a_doubt_about_the_fork_have_their_rows() {
         let screen = |missed: &[u64]| {
-            let verdict = json!({ "gloas_text": "not verified", "gloas_help": "Why. What to do." });
+            let verdict =
+                json!({ "fork": "heze", "gloas_text": "not verified", "gloas_help": "Why. What to do." });
             screen(
                 json!({ "slot": "3000", "slot_ms": 12_000, "verdict": verdict, "earnings": { "last_day": { "missed_blocks": missed } } }),
             )
         };
 
-        assert!(screen(&[]).contains("\nGloas fork    not verified\n              Why. What to do.\n"));
+        assert!(screen(&[]).contains("\nHeze fork     not verified\n              Why. What to do.\n"));
         assert!(!screen(&[]).contains("Missed block"));
         assert!(
             screen(&[600])

@@ -61,7 +61,7 @@ fn all_see_one_number_and_a_script_approves_a_newcomer_only_with_it() {
     let [id, number] = ["id", "number"].map(|key| entry[key].as_str().expect("a text").to_owned());
     let paid = format!("{OLD}  2 validators");
     assert_has(&said.stdout, &["with 2 validators on hoodi", "joins as operator 2", &paid, &number]);
-    assert_has(&said.stdout, &["plans to retire BLS signatures around May 2027"]);
+    assert_has(&said.stdout, &["plans to retire BLS signatures at the Izar fork"]);
 
     let said = scene.at(1, &format!("approve {id} --yes")).refused(&["--number"]);
     assert_has(&said.stdout, &[") leaves", "needs       operators 0, 1 and 3", &number]);

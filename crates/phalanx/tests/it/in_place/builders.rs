@@ -10,7 +10,7 @@ use crate::process::wait_until;
 
 impl Cluster {
     fn builders(&self, node: usize) -> Vec<(String, u64)> {
-        let list = store::builders::read(&DataDirectory::at(&self.directory(node)));
+        let list = store::builders::read_stored(&DataDirectory::at(&self.directory(node)));
         list.builders.iter().map(|builder| (builder.name(), builder.trusted_gwei)).collect()
     }
 }

@@ -36,7 +36,7 @@ impl Details {
         now: u64,
     ) -> Vec<String> {
         let describe = || {
-            let builders = store::builders::read(&context.config.data);
+            let builders = store::builders::read(&context.config.data, &pool.lock().definition);
             setup::suggestion::details(pool.lock(), &builders, entry.content())
         };
         let mut lines = self.descriptions.entry(entry.id).or_insert_with(describe).clone();

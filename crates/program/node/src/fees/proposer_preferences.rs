@@ -62,8 +62,8 @@ impl ChainClient {
         Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
     }
 
-    /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas. `since` is the slot in which the
-    /// node first tried to sign them.
+    /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas or in an unknown fork. `since` is
+    /// the slot in which the node first tried to sign them.
     ///
     /// The gas limit is normally the one in the validator's builder registration. If that limit is just a default, the network's scheduled
     /// limit is used instead.
@@ -75,7 +75,8 @@ impl ChainClient {
     /// - A peer has signed a different limit.
     /// - The proposal is in the next slot, or `TIMEOUT_SLOTS` have passed since `since`.
     pub(crate) fn wanted_preferences(&self, resolved: &EpochDuties, since: Slot) -> Vec<ProposerPreferences> {
-        if self.config.spec.fork_at(resolved.epoch) < Fork::Gloas {
+        let spec = &self.config.spec;
+        if spec.fork_at(resolved.epoch) < Fork::Gloas || spec.check_known(resolved.epoch).is_err() {
             return Vec::new();
         }
         let now = self.current_slot();

@@ -49,7 +49,7 @@ pub(crate) struct Outcome {
 /// because it only reads its proposer config at startup.
 pub(crate) fn scheduled_gas_limit(spec: &Spec, schedule: &GasLimitSchedule) -> Option<u64> {
     let next_epoch = Epoch(EpochClock::of(spec).current_epoch().0.saturating_add(1));
-    schedule.at(next_epoch.max(diagnosis::gloas::first_epoch(spec)?))
+    schedule.at(next_epoch.max(spec.fork_epoch(eth::Fork::Gloas)?))
 }
 
 /// Checks that a proposer config which someone else wrote or edited matches the cluster's settings, such as the fee recipients. Returns the
@@ -272,7 +272,7 @@ impl Writer {
 
         Some(Settings {
             validators: proposer_config::validators(&lock, self.position, &self.changed, scheduled_gas_limit),
-            builders: store::builders::read(&config.data).with_own(&config.own_builders),
+            builders: store::builders::read(&config.data, &lock.definition).with_own(&config.own_builders),
             min_bid: config.builder_min_bid,
             boost_factor: config.builder_boost_factor.unwrap_or(100),
         })

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use diagnosis::Readiness;
 use diagnosis::explanation::rollback_check;
-use diagnosis::gloas::GapKinds;
+use diagnosis::forks::GapKinds;
 use diagnosis::risk::Risk;
 use duty::Input;
 use store::clock::WARN_DRIFT_NS;
@@ -74,7 +74,7 @@ impl Runtime {
         }
     }
 
-    /// Announces to the peers whether this node can perform its duties, and whether it is ready for Gloas. Before an operator makes a
+    /// Announces to the peers whether this node can perform its duties, and whether it is ready for the forks. Before an operator makes a
     /// deposit, that operator's node checks these announcements to see whether the cluster could run the validator.
     pub(super) fn report_ability(&self) {
         let now = self.parts.clock.now();
@@ -84,8 +84,8 @@ impl Runtime {
         if is_able == Some(false) {
             store::ticks::wake();
         }
-        let gloas_gaps = self.parts.status.read(|state| state.gloas_gaps());
-        self.parts.host.set_gloas_gaps(GapKinds::of(&gloas_gaps).0);
+        let fork_gaps = self.parts.status.read(|state| state.fork_gaps());
+        self.parts.host.set_fork_gaps(GapKinds::of(&fork_gaps).0);
         let repaired_slot = self.parts.status.read(|state| state.attempts.repaired_slot());
         self.parts.host.set_repaired_slot(repaired_slot.map(|slot| slot.0));
 

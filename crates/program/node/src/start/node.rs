@@ -123,7 +123,7 @@ impl Node {
             state.beacon_endpoints = client.endpoints();
             state.builders.has_own_setting = config.builder_api.is_some();
             state.peer_names = settings::identity(config, &membership).peers;
-            state.expects_transactions = diagnosis::gloas::public_network(&spec).is_some();
+            state.expects_transactions = diagnosis::forks::public_network(&spec).is_some();
         });
         let parts = Parts {
             config,

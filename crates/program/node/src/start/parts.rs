@@ -41,7 +41,7 @@ use crate::peer_reports::PeerReports;
 use crate::restart::RestartRequest;
 use crate::signing::{OwnShares, OwnSigning};
 use crate::status::Status;
-use crate::{Config, Error, changes, gloas, status, upstream};
+use crate::{Config, Error, changes, fork_readiness, status, upstream};
 
 pub(super) struct Parts<'a> {
     pub(super) config: &'a Config,
@@ -103,7 +103,7 @@ impl Parts<'_> {
                 .iter()
                 .map(|(key, known)| (*key, known.fee_recipient))
                 .collect(),
-            builders: settings::builders(config),
+            builders: settings::builders(config, &membership.lock.definition),
             graffiti,
             registrations,
             preferences,
@@ -263,7 +263,7 @@ impl Parts<'_> {
         let trusted_history = trusted.clone().map(|()| history);
         tasks.spawn(
             "the Gloas readiness task",
-            gloas::watch(chain.clone(), execution_node.clone(), trusted_history),
+            fork_readiness::watch(chain.clone(), execution_node.clone(), trusted_history),
         );
         tasks.spawn("the earnings task", trusted.then(|()| collector.run()));
     }

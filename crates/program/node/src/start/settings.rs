@@ -104,14 +104,18 @@ pub(super) fn client(config: &Config, membership: &Membership, chain: Option<Kno
     }
 }
 
-pub(super) fn builders(config: &Config) -> Builders {
+pub(super) fn builders(config: &Config, definition: &cluster::Definition) -> Builders {
+    for (position, problem) in store::builders::unusable(&config.data, definition) {
+        tracing::warn!(topic = "app-start", position, %problem, "Ignoring a builder in the cluster lock");
+    }
+
     Builders {
         are_wanted: config.takes_builders().into(),
         follows_peers: config.builder_api.is_none(),
         chosen_boost: config.builder_boost_factor,
         min_bid: config.builder_min_bid,
         own: config.own_builders.clone(),
-        list: tokio::sync::watch::Sender::new(store::builders::read(&config.data)),
+        list: tokio::sync::watch::Sender::new(store::builders::read(&config.data, definition)),
     }
 }
 

@@ -34,7 +34,7 @@ pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: b
 
         if let Ok(Response::ProposerConfig(outcome)) = keeper.request(request).await {
             // Without Gloas, the node overrides all of the client's proposer settings.
-            if outcome.is_rewritten && diagnosis::gloas::first_epoch(spec).is_some() {
+            if outcome.is_rewritten && spec.fork_epoch(eth::Fork::Gloas).is_some() {
                 rewritten_at = Some(Instant::now());
             }
             let state = match outcome.problem {

@@ -1,9 +1,10 @@
 //! Probes each beacon node separately, then queries all responsive ones simultaneously to compare their views of the chain.
 
+use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use beacon::client::{Client, ClientConfig};
-use diagnosis::gloas::{first_epoch, missed_announcement};
+use diagnosis::forks::ForkDates;
 use diagnosis::probes::beacon_nodes::{BeaconNodes, Endpoint, Health, Responses};
 use diagnosis::probes::chain_views::{ChainViews, View};
 use eth::{CommitteeIndex, Fork, Spec, Version};
@@ -15,7 +16,7 @@ use store::clock::{Clock, EpochClock};
 use url::Url;
 
 use super::Config;
-use crate::gloas::test_beacon_node;
+use crate::fork_readiness::test_beacon_node;
 
 const REQUESTS: u32 = 5;
 
@@ -56,7 +57,7 @@ pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconN
     if let Some(spec) = &probed.spec {
         probed.views = views(&clients, spec).await;
         let gaps = join_all(clients.iter().map(|client| test_beacon_node(client, 0, spec))).await;
-        probed.gloas_gaps = gaps.into_iter().flatten().collect();
+        probed.fork_gaps = gaps.into_iter().flatten().collect();
     }
     (probed, clients)
 }
@@ -72,16 +73,15 @@ fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
     }
 }
 
-/// Chooses which beacon node's chain spec the other checks use: the first with an up-to-date Gloas schedule, or else the first spec. With a
-/// spec that lacks Gloas, the Gloas checks of all other components would be skipped.
-///
-/// A schedule is outdated if it omits Gloas, or starts Gloas before the announced date that is built into this release.
+/// Chooses which beacon node's chain spec the other checks use: the first of those with the newest fork schedule. With an outdated one, the
+/// readiness checks of all other components would skip a fork.
 fn best_spec(endpoints: &[Endpoint]) -> Option<Spec> {
-    let specs: Vec<&Spec> =
-        endpoints.iter().flat_map(|endpoint| &endpoint.responses).map(|responses| &responses.spec).collect();
-    let updated =
-        specs.iter().find(|spec| first_epoch(spec).is_some() && missed_announcement(spec).is_none());
-    updated.or(specs.first()).copied().cloned()
+    let specs = endpoints.iter().flat_map(|endpoint| &endpoint.responses).map(|responses| &responses.spec);
+    let age = |spec: &&Spec| {
+        let dates = ForkDates::of(spec);
+        (dates.missed.is_some(), Reverse(dates.scheduled.len()), dates.unsupported.is_none())
+    };
+    specs.min_by_key(age).cloned()
 }
 
 async fn query(url: &Url, settings: ClientConfig, is_spare: bool) -> (Endpoint, Option<Client>) {

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use beacon::Client;
+use cluster::Definition;
 use cluster::builders::Builder;
 use diagnosis::probes::builders::{Builders, ProbedBuilder};
 use eth::Spec;
@@ -12,10 +13,21 @@ use store::clock::Clock;
 use url::Url;
 
 use super::Config;
-use crate::gloas::{BuilderKeys, query_builder};
+use crate::fork_readiness::{BuilderKeys, query_builder};
 
-pub(super) async fn probe(config: &Config, clients: &[Client], spec: Option<&Spec>) -> Builders {
-    let list = store::builders::read(&config.files.data);
+pub(super) async fn probe(
+    config: &Config,
+    definition: Option<&Definition>,
+    clients: &[Client],
+    spec: Option<&Spec>,
+) -> Builders {
+    let data = &config.files.data;
+    let (list, unusable_in_lock) = match definition {
+        Some(definition) => {
+            (store::builders::read(data, definition), store::builders::unusable(data, definition))
+        }
+        None => (store::builders::read_stored(data), Vec::new()),
+    };
     let requested = list.with_own(&config.own_builders);
     let unused = config
         .own_builders
@@ -36,6 +48,7 @@ pub(super) async fn probe(config: &Config, clients: &[Client], spec: Option<&Spe
         has_listed_builders: !list.builders.is_empty(),
         is_settled: list.is_agreed() || !config.own_builders.is_empty(),
         unused: unused.map(Builder::name).collect(),
+        unusable_in_lock,
         probed: responses.into_iter().flatten().collect(),
         is_before_keys: keys == BuilderKeys::TooEarly,
     }
@@ -51,6 +64,6 @@ async fn query(builder: &Builder, keys: &BuilderKeys) -> Option<ProbedBuilder> {
         address: web::shown(&address),
         is_named_by_host: address.host_str().is_some_and(|host| host.as_bytes() == builder.data),
         response,
-        gloas_gap: keys.gap(builder),
+        fork_gap: keys.gap(builder),
     })
 }

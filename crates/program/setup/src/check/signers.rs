@@ -15,7 +15,7 @@ use signer::RemoteSignerConfig;
 use store::cluster_files::Membership;
 
 use super::Config;
-use crate::gloas::test_signer;
+use crate::fork_readiness::test_signer;
 
 pub(super) async fn probe(config: &Config, membership: &Membership, spec: Option<&Spec>) -> Signers {
     let mut signers = Signers::default();
@@ -99,5 +99,5 @@ async fn query(
     let began = Instant::now();
     let keys = signer.refresh().await.map_err(|error| error.to_string())?.found;
     let latency = began.elapsed();
-    Ok(RemoteSigner { name, latency, keys, gloas_gap: test_signer(&signer, spec).await })
+    Ok(RemoteSigner { name, latency, keys, fork_gap: test_signer(&signer, spec).await })
 }

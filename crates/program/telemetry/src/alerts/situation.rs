@@ -135,7 +135,7 @@ impl<'a> Situation<'a> {
         if verdict.margin.able >= verdict.margin.needed {
             concerns.extend(losses(facts, blind_until).map(lasting_loss));
         }
-        concerns.extend(gloas(&verdict, facts));
+        concerns.extend(fork_readiness(&verdict, facts));
         let approvals = verdict.tasks.iter().filter(|task| task.key == Subject::Approval);
         concerns
             .extend(facts.changes.iter().filter(|change| change.waits_for_me).zip(approvals).map(approval));
@@ -226,6 +226,7 @@ fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<
     if verdict.margin.able < verdict.margin.needed
         && !verdict.has(Subject::Standstill)
         && facts.readiness != Readiness::Brake
+        && !facts.is_fork_unsupported()
     {
         let (key, title) =
             (String::from(Subject::Standstill), "The cluster is still waiting for nodes to start");
@@ -364,9 +365,17 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Risk(_), _) => with(&key, &format!("Resolved: {}", finding.title)),
         // Only `phalanx check` has these.
         (Subject::Probe | Subject::Untested | Subject::Starting | Subject::Stopped, _) => return None,
-        // `gloas` and `approval` make the alerts of these.
-        (Subject::Gloas | Subject::Approval, _) => return None,
-        (Subject::Fork, _) => with(&key, "This release supports all scheduled forks"),
+        // `fork_readiness` and `approval` make the alerts of these.
+        (Subject::ForkReadiness | Subject::Approval, _) => return None,
+        (Subject::Fork, _) => {
+            let mut concern = with(&key, "This release supports all scheduled forks");
+            // The warning is sent again when the fork begins, and for each further fork.
+            concern.causes.extend(facts.forks.unsupported.iter().map(|it| it.fork.name.clone()));
+            if facts.is_fork_unsupported() {
+                concern.causes.insert("active".to_owned());
+            }
+            concern
+        }
         (Subject::ForkSchedule, _) => with(&key, "The beacon nodes agree on the fork schedule again"),
         (Subject::LidoFees, _) => with(&key, "All Lido validators have the correct fee recipient again"),
     })
@@ -403,11 +412,11 @@ fn lasting_loss(loss: Loss) -> Concern {
     Concern::new(key.name(), level, &title, &help, &format!("{} are succeeding again", loss.rule.what))
 }
 
-/// Combines all problems with the cluster's readiness for the Gloas fork into one alert. The alert is sent again whenever another
+/// Combines all problems with the cluster's readiness for the forks into one alert. The alert is sent again whenever another
 /// requirement turns out to be unmet or untested.
-fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
+fn fork_readiness(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
     let findings: Vec<&Finding> =
-        verdict.problems.iter().filter(|problem| problem.key == Subject::Gloas).collect();
+        verdict.problems.iter().filter(|problem| problem.key == Subject::ForkReadiness).collect();
     let fixes: Vec<&str> = findings.iter().map(|finding| finding.help.as_str()).collect();
     let Finding { key, level, title, .. } = findings.first()?;
     let concern = Concern::new(
@@ -415,7 +424,7 @@ fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
         *level,
         title,
         &fixes.join(" "),
-        "No remaining problems found for the Gloas fork",
+        "No remaining problems found for the scheduled forks",
     );
     Some(Concern { causes: gap_names(facts), ..concern })
 }

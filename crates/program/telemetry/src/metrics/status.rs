@@ -1,8 +1,8 @@
 //! Metrics for the money and the operator's tasks. Each scrape copies them from the data that `phalanx status` shows.
 
 use diagnosis::NodeStatus;
-use diagnosis::gloas::ForkReadiness;
-use diagnosis::status::Subject;
+use diagnosis::forks::{ForkDates, ForkReadiness};
+use diagnosis::status::{Subject, Verdict};
 use earnings::{LastDay, Period, Summary};
 use eth::{Slot, Spec};
 use prometheus_client::metrics::family::Family;
@@ -23,8 +23,8 @@ pub(crate) struct StatusMetrics {
     next_proposal: Gauge,
     approvals: Gauge,
     backup: Gauge,
-    fork_readiness: Gauges<2>,
-    fork_time: Gauges<1>,
+    fork_readiness: Family<[(&'static str, String); 2], Gauge>,
+    fork_time: Family<[(&'static str, String); 1], Gauge>,
 }
 
 /// The figures that both the last 24 hours and the periods of whole days have.
@@ -74,16 +74,20 @@ impl StatusMetrics {
             ("phalanx_rewards_possible_gwei", "Consensus rewards with no losses, in Gwei", &metrics.possible),
             ("phalanx_blocks_missed", "Missed block proposals", &metrics.missed_blocks),
             ("phalanx_earnings_gap_epochs", "Epochs whose earnings are unknown", &metrics.gap_epochs),
-            ("phalanx_fork_timestamp_seconds", "Time of the fork, in Unix seconds", &metrics.fork_time),
         ] {
             registry.register(name, help, family.clone());
         }
-        for (name, help, family) in [
-            ("phalanx_fees_gwei", "Execution rewards, in Gwei", &metrics.fees),
-            ("phalanx_fork_readiness", "1 for the cluster's readiness for the fork", &metrics.fork_readiness),
-        ] {
-            registry.register(name, help, family.clone());
-        }
+        registry.register(
+            "phalanx_fork_timestamp_seconds",
+            "Time of the fork, in Unix seconds",
+            metrics.fork_time.clone(),
+        );
+        registry.register("phalanx_fees_gwei", "Execution rewards, in Gwei", metrics.fees.clone());
+        registry.register(
+            "phalanx_fork_readiness",
+            "1 for the cluster's readiness for the fork",
+            metrics.fork_readiness.clone(),
+        );
         for (name, help, gauge) in [
             (
                 "phalanx_next_proposal_timestamp_seconds",
@@ -111,18 +115,33 @@ impl StatusMetrics {
             |slot: Slot| spec.genesis.genesis_time as i64 + spec.slot_start_ns(slot) / 1_000_000_000;
         self.next_proposal.set(status.next.proposals.first().map_or(0, |(slot, _)| time_of(*slot)));
 
-        let Some(time) = diagnosis::gloas::missed_announcement(spec).or(diagnosis::gloas::begins(spec))
-        else {
-            return;
-        };
-        self.fork_time.get_or_create(&[("fork", "gloas")]).set(i64::try_from(time).unwrap_or(i64::MAX));
-        for (readiness, name) in [
-            (ForkReadiness::Ready, "ready"),
-            (ForkReadiness::Untested, "untested"),
-            (ForkReadiness::NotReady, "not_ready"),
-        ] {
-            let labels = [("fork", "gloas"), ("readiness", name)];
-            self.fork_readiness.get_or_create(&labels).set((status.verdict.gloas == readiness).into());
+        self.show_forks(status, &ForkDates::of(spec));
+    }
+
+    /// Shows the date of each fork, and the readiness for the next one.
+    fn show_forks(&self, status: &NodeStatus, dates: &ForkDates) {
+        let Verdict { fork: next, fork_readiness, .. } = &status.verdict;
+        let known = dates.scheduled.iter().chain(&dates.missed).map(|date| (date.fork.name(), date.begins));
+        let unsupported = dates.unsupported.iter().map(|it| (it.fork.name.as_str(), it.begins));
+
+        self.fork_readiness.clear();
+        for (fork, begins) in known.chain(unsupported) {
+            let label = ("fork", fork.to_owned());
+            self.fork_time
+                .get_or_create(std::array::from_ref(&label))
+                .set(i64::try_from(begins).unwrap_or(i64::MAX));
+            if fork != next {
+                continue;
+            }
+
+            for (readiness, name) in [
+                (ForkReadiness::Ready, "ready"),
+                (ForkReadiness::Untested, "untested"),
+                (ForkReadiness::NotReady, "not_ready"),
+            ] {
+                let labels = [label.clone(), ("readiness", name.to_owned())];
+                self.fork_readiness.get_or_create(&labels).set((*fork_readiness == readiness).into());
+            }
         }
     }
 
@@ -174,13 +193,14 @@ mod tests {
         let mut status = NodeStatus::default();
         let tasks = [Subject::Approval, Subject::Approval, Subject::Backup];
         status.verdict.tasks = tasks.map(|key| Finding { key, ..Finding::default() }).into();
+        status.verdict.fork = "heze".to_owned();
         status.next.proposals = vec![(Slot(10), ValidatorIndex(1)), (Slot(20), ValidatorIndex(1))];
         let genesis = Genesis {
             genesis_time: 1_000,
             genesis_validators_root: Root::ZERO,
             genesis_fork_version: Version([1; 4]),
         };
-        metrics.show_status(&status, &Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Gloas));
+        metrics.show_status(&status, &Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Heze));
 
         let mut summary = Summary::default();
         summary.last_day.attestations = vec![Some([5, 4, 1]), None, Some([5, 5, 0])];
@@ -198,8 +218,8 @@ mod tests {
             "phalanx_backup_due 1",
             "phalanx_next_proposal_timestamp_seconds 1120",
             r#"phalanx_fork_timestamp_seconds{fork="gloas"} 1000"#,
-            r#"phalanx_fork_readiness{fork="gloas",readiness="untested"} 1"#,
-            r#"phalanx_fork_readiness{fork="gloas",readiness="ready"} 0"#,
+            r#"phalanx_fork_readiness{fork="heze",readiness="untested"} 1"#,
+            r#"phalanx_fork_readiness{fork="heze",readiness="ready"} 0"#,
             r#"phalanx_attestations_due{period="24h"} 10"#,
             r#"phalanx_attestations_included{period="24h"} 9"#,
             r#"phalanx_earnings_gap_epochs{period="24h"} 1"#,

@@ -32,7 +32,7 @@ fn can_miss(kind: DutyKind, reason: Reason) -> bool {
 
     match reason {
         // These only reject a request, or a value that no honest node proposes.
-        NotOurDuty | TooEarly | Expired | TooManyRequests | TooManyExits | WrongSignature
+        NotOurDuty | TooEarly | Expired | UnknownFork | TooManyRequests | TooManyExits | WrongSignature
         | NotTheDecidedValue | SignedOtherwise | SelectionIncomplete | NotAnAggregator | WrongKindOfValue
         | WrongPriorities => false,
 

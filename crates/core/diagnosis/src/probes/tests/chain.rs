@@ -29,7 +29,7 @@ fn an_unknown_fork_is_a_warning_until_it_begins() {
             probes.responses().spec.newer_fork =
                 Some(NewerFork { epoch: Epoch(10), name: "later".to_owned() });
         });
-        found.assert("forks", level, "later");
+        found.assert("forks", level, "Later");
     }
 }
 

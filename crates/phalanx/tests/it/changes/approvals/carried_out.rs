@@ -112,7 +112,7 @@ fn nodes_that_carry_out_an_approval_change_only_what_it_has_shown() {
         let paid: Vec<_> =
             stored.iter().map(|one| (GroupKey(one.message.pubkey), one.message.fee_recipient)).collect();
         assert_eq!(paid, [(named, NEW.parse().expect("an address"))]);
-        let builders = store::builders::read(&DataDirectory::at(&scene.node(node))).builders;
+        let builders = store::builders::read_stored(&DataDirectory::at(&scene.node(node))).builders;
         assert_eq!(builders, builder_list("https://new.example", 0).builders);
 
         // The new list closes the suggestion of an earlier list, and no other.

@@ -155,6 +155,34 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
 }
 
 #[tokio::test]
+async fn resent_preferences_name_the_fork_of_their_slots() {
+    let (sent, versions) = std::sync::mpsc::channel();
+    let note = move |headers: axum::http::HeaderMap| async move {
+        sent.send(headers["eth-consensus-version"].clone()).expect("the test waits");
+    };
+    let routes = Router::new()
+        .route("/eth/v1/beacon/genesis", get(|| async { axum::Json(json!({ "data": genesis() })) }))
+        .route("/eth/v1/validator/proposer_preferences", axum::routing::post(note));
+
+    // The test runs within one slot, and each of the next two slots is an epoch.
+    let chain = changed(chain_of(Fork::Gloas, routes).await, |config| {
+        let spec = Arc::make_mut(&mut config.spec);
+        (spec.slot_duration_ms, spec.slots_per_epoch) = (config.clock.now().0.unsigned_abs() / 1_500_000, 1);
+        *spec = eth::LocalForks::LATEST.with(Fork::Heze, Epoch(3)).apply(spec.clone());
+    });
+    let signed = |slot| SignedProposerPreferences {
+        message: ProposerPreferences { proposal_slot: Slot(slot), ..Default::default() },
+        ..Default::default()
+    };
+    chain.config.preferences.publish(vec![(KEYS[0], signed(2)), (KEYS[0], signed(3))], Slot(1));
+    chain.add_indices([(ValidatorIndex(1), KEYS[0])]);
+    chain.note_proposals([Slot(2), Slot(3)].into_iter());
+
+    chain.send_fee_recipients().await;
+    assert_eq!(Vec::from_iter(versions.try_iter()), ["gloas", "heze"]);
+}
+
+#[tokio::test]
 async fn attestation_data_is_requested_without_a_committee() {
     let (reported, queries) = std::sync::mpsc::channel();
     let (chain, _) = chain_of_gloas(move |query, _| {

@@ -168,7 +168,7 @@ pub(super) fn open_builders(scene: &Scene) -> Change<'_> {
 }
 
 pub(super) fn read_builders(scene: &Scene) -> u8 {
-    small(store::builders::read(&scene.data).timestamp)
+    small(store::builders::read_stored(&scene.data).timestamp)
 }
 
 /// Returns a closure that updates the record of who may hold voluntary exit signatures, for the test that kills a process while it writes.

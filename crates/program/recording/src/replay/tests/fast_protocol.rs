@@ -54,7 +54,7 @@ fn status(from: u8, sent_at: Time, failed: &[Duty]) -> Input {
         needs_full_blocks: false,
         has_slow_lines: false,
         is_leaving: false,
-        next_in_ms: None,
+        next_in_ms: 0,
         sent_at,
         echo: Some(sent_at),
     };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cluster::GroupKey;
 use diagnosis::facts::Tally;
-use diagnosis::gloas::{Component, Gap};
+use diagnosis::forks::{Component, Gap};
 use diagnosis::samples::{healthy, restart, tally};
 use diagnosis::status::Change;
 use diagnosis::validator_status::CredentialKind;
@@ -487,7 +487,7 @@ fn the_stored_memory_keeps_its_format() {
 #[test]
 fn the_alert_for_gloas_comes_once_for_each_component_and_ends_with_the_last_gap() {
     let mut node = Node::new();
-    node.facts.gloas_begins = Some(0);
+    node.facts.forks = diagnosis::samples::scheduled(&[(Fork::Gloas, 0)]);
     for (component, messages) in
         [(Component::Builder, 1), (Component::RemoteSigner, 1), (Component::Builder, 0)]
     {
@@ -495,14 +495,27 @@ fn the_alert_for_gloas_comes_once_for_each_component_and_ends_with_the_last_gap(
         let gap = if component == Component::Builder {
             Gap::BuildersNeverWin(vec![name], 9)
         } else {
-            Gap::SignerRefuses(name, vec!["bids".to_owned()])
+            Gap::SignerRefuses(name, vec!["bids".to_owned()], Fork::Gloas)
         };
-        node.facts.gloas_gaps = vec![gap];
+        node.facts.fork_gaps = vec![gap];
         assert_eq!(node.run(60).len(), messages, "{component:?}");
     }
     let stored = serde_json::json!(node.scheduler.memory());
     let causes = serde_json::json!(["builder", "own builder", "own remote signer", "remote signer"]);
     assert_eq!(stored["troubles"]["gloas"]["causes"], causes);
-    node.facts.gloas_gaps.clear();
-    assert_eq!(node.run(60), ["No remaining problems found for the Gloas fork"]);
+    node.facts.fork_gaps.clear();
+    assert_eq!(node.run(60), ["No remaining problems found for the scheduled forks"]);
+}
+
+#[test]
+fn an_unsupported_fork_gets_one_alert_before_it_and_one_when_it_begins() {
+    let mut node = Node::new();
+    node.facts.forks.unsupported = Some(diagnosis::samples::unsupported_fork(START + 86_400));
+    (node.facts.now, node.facts.readiness) = (START, Readiness::ForkAhead);
+    let [before] = &node.run(600)[..] else { panic!("{:?}", node.messages) };
+    assert!(before.contains("Izar fork, which begins on 1970-01-02"), "{before}");
+
+    (node.facts.now, node.facts.readiness) = (START + 86_400, Readiness::ForkUnknown);
+    let [after] = &node.run(1_200)[..] else { panic!("{:?}", node.messages) };
+    assert!(after.contains("Izar fork, which began on 1970-01-02"), "{after}");
 }

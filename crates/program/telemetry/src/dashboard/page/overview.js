@@ -7,7 +7,7 @@ import {
 
 export const NODE_LEVELS = { able: "good", starting: "open" };
 const SEVERITIES = { fail: "wrong", warn: "poor", wait: "open", todo: "poor" };
-const GLOAS_LEVELS = { ready: "good", untested: "none", not_ready: "poor" };
+const FORK_LEVELS = { ready: "good", untested: "none", not_ready: "poor" };
 const CELLS = { included: "included", late: "late or wrong vote", missed: "missed", unknown: "unknown" };
 const DAY_S = 86400;
 // A narrower cell of the strip can fall between two pixels, so epochs then share a cell.
@@ -100,8 +100,12 @@ function showTiles(day) {
     consensusApr(earnings?.month),
     fact("Next duty", nextDuty(next)),
     next.restart && fact("Restart", restartAdvice(next)),
-    fact("Gloas fork", make("span.small", state(GLOAS_LEVELS[verdict.gloas], verdict.gloas_text)),
+    fact(forkLabel(verdict.fork), make("span.small", state(FORK_LEVELS[verdict.gloas], verdict.gloas_text)),
       verdict.gloas_help && faint(sentence(verdict.gloas_help))));
+}
+
+function forkLabel(name) {
+  return `${name.charAt(0).toUpperCase()}${name.slice(1).replaceAll("_", " ")} fork`;
 }
 
 // The chain reports rewards two epochs late. Until then, this node's own view of the duties fills in.

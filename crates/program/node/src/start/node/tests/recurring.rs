@@ -69,7 +69,7 @@ const WITHOUT_ACTION: &[(&str, &str)] = &[
     ("the gas limit schedule task", "its requests look like those for the fork schedule"),
     ("the validator status task", "it asks only while a validator waits in a queue"),
     ("the execution client task", "it pauses for ten minutes, and feeds only a metric"),
-    ("the Gloas readiness task", "it needs that fork, and `gloas::schedule` tests its repetition"),
+    ("the Gloas readiness task", "it needs that fork, and `fork_readiness::schedule` tests its repetition"),
     ("the invitation task", "it only answers"),
     ("the peer address task", "it learns no address on loopback"),
     ("the fee recipient task", "it sends only after a change or a new connection"),

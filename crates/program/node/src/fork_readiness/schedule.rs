@@ -1,25 +1,25 @@
-//! Schedules the repeated tests of whether a component, such as a beacon node, is ready for the Gloas fork. Also decides whether a result
+//! Schedules the repeated tests of whether a component, such as a beacon node, is ready for the forks. Also decides whether a result
 //! replaces the previous one in the node's status.
 
-use diagnosis::gloas::{Gap, Grade};
+use diagnosis::forks::{Gap, Grade};
 use eth::Slot;
 
-/// The maximum backoff after a failed Gloas readiness test, in slots. It is short so that a fix shows up within a minute.
+/// The maximum backoff after a failed readiness test, in slots. It is short so that a fix shows up within a minute.
 const RETRY_SLOTS: u64 = 4;
 
-/// How many tests in a row must get no usable response before a component that was ready for Gloas is shown as "readiness unknown". This
+/// How many tests in a row must get no usable response before a component that was ready is shown as "readiness unknown". This
 /// keeps a restart of the component, such as a beacon node, from raising an alert.
 const TRIES: u64 = 3;
 
 pub(super) struct Schedule<S> {
-    /// How many slots to wait before testing a component again after it was found ready for Gloas.
+    /// How many slots to wait before testing a component again after it was found ready.
     interval: u64,
     due: Slot,
     signs: Option<S>,
-    /// Whether the tested component, such as a beacon node or signer, has been found ready for Gloas. Reset when `is_due` detects that the
+    /// Whether the tested component, such as a beacon node or signer, has been found ready. Reset when `is_due` detects that the
     /// component has changed.
     has_passed: bool,
-    /// The number of consecutive failed Gloas readiness tests.
+    /// The number of consecutive failed readiness tests.
     failures: u64,
 }
 
@@ -28,7 +28,7 @@ impl<S: PartialEq> Schedule<S> {
         Schedule { interval, due: Slot(0), signs: None, has_passed: false, failures: 0 }
     }
 
-    /// Returns true if it is time to test whether the component, such as a beacon node, is ready for Gloas.
+    /// Returns true if it is time to test whether the component, such as a beacon node, is ready.
     ///
     /// `signs` holds what the node has observed about the component without testing it, such as which Gloas API routes it is missing. If
     /// this has changed since the last call, the test is due immediately.
@@ -39,7 +39,7 @@ impl<S: PartialEq> Schedule<S> {
         now >= self.due
     }
 
-    /// Records the result of testing a service, such as a beacon node, for Gloas support, and schedules the next test. `gaps` are the
+    /// Records the result of testing a service, such as a beacon node, and schedules the next test. `gaps` are the
     /// problems found. The test passes if `gaps` is empty, or if `Gap::is_inconclusive` is true for every gap.
     ///
     /// Returns true if the node's status should show this result.

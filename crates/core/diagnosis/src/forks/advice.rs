@@ -1,4 +1,4 @@
-//! The messages for each way in which a node may not be ready for the Gloas fork (a `Gap`): what is wrong, and what the operator should do.
+//! The messages for each way in which a node may not be ready for a fork (a `Gap`): what is wrong, and what the operator should do.
 
 use super::gaps::{ExecutionProblem, Gap, TestResponse};
 use crate::step::Step;
@@ -8,7 +8,7 @@ const GIVE_FEE_RECIPIENTS: &str =
     "configure the validator client with the addresses from `phalanx fee-recipient list`";
 
 impl Gap {
-    /// Explains, in whole sentences, why the node may not be ready for the Gloas fork and what the operator should do.
+    /// Explains, in whole sentences, why the node may not be ready for a fork and what the operator should do.
     pub fn text(&self) -> String {
         self.advice().sentences()
     }
@@ -51,9 +51,9 @@ impl Gap {
                 "the validator client uses the cluster's fee recipient: it has not sent one",
                 GIVE_FEE_RECIPIENTS,
             ),
-            Gap::SignerRefuses(name, kinds) => Advice::new(
-                format!("under Gloas, {name} refuses to sign {}", kinds.join(", ")),
-                "update the signer to a release that supports this network's Gloas fork",
+            Gap::SignerRefuses(name, kinds, fork) => Advice::new(
+                format!("under {}, {name} refuses to sign {}", fork.title(), kinds.join(", ")),
+                format!("update the signer to a release that supports this network's {} fork", fork.title()),
             ),
             Gap::SignerLimitsSize(name) => Advice::new(
                 format!(
@@ -69,11 +69,11 @@ impl Gap {
                 "check its release notes for Gloas support",
             ),
             Gap::SignerUntested(name, response) => unknown(
-                &format!("{name} can sign Gloas messages: it {}", behaviour(*response)),
+                &format!("{name} can sign the fork's messages: it {}", behaviour(*response)),
                 "check its log and release notes",
             ),
-            Gap::BeaconNodeLacksFork(name, epoch) => Advice::new(
-                format!("beacon node {name} has not scheduled Gloas for epoch {epoch}"),
+            Gap::BeaconNodeLacksFork(name, fork, epoch) => Advice::new(
+                format!("beacon node {name} has not scheduled {} for epoch {epoch}", fork.title()),
                 "update the beacon node and its execution client",
             ),
             Gap::BeaconNodeLacksRoutes(name, routes) => Advice::new(
@@ -84,7 +84,7 @@ impl Gap {
                 "update the beacon node, or allow these requests in its proxy",
             ),
             Gap::BeaconNodeUntested(name, response) => unknown(
-                &format!("beacon node {name} is ready for Gloas: it {}", behaviour(*response)),
+                &format!("beacon node {name} is ready for the fork: it {}", behaviour(*response)),
                 "check its log",
             ),
             Gap::BuilderWithoutAddress(name, network) => Advice::new(

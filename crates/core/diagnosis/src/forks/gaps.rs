@@ -1,7 +1,7 @@
-//! Defines Gloas readiness gaps. A *gap* is a failed or inconclusive test of a program that the node relies on, such as a beacon node or a
-//! signer. It may cost blocks or fees after the Gloas fork (docs/operate/gloas.md).
+//! Defines fork readiness gaps. A *gap* is a failed or inconclusive test of a program that the node relies on, such as a beacon node or a
+//! signer. It may cost blocks or fees after a fork (docs/operate/gloas.md).
 
-use eth::{Address, Epoch, PublicKeyBytes};
+use eth::{Address, Epoch, Fork, PublicKeyBytes};
 use serde::{Deserialize, Serialize};
 
 /// A program that a node's block proposals depend on. The discriminants are bit positions in the `GapKinds` bit set that nodes send to
@@ -39,18 +39,18 @@ impl Component {
     }
 }
 
-/// Why a component, such as a beacon node, does not count as ready for Gloas: it failed a requirement, or could not be tested.
+/// Why a component, such as a beacon node, does not count as ready for a fork: it failed a requirement, or could not be tested.
 ///
 /// The discriminants are bit offsets in the `GapKinds` bit set. Each grade has a range of 16 bits, with one bit per `Component`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grade {
-    /// The component, such as a beacon node, is known to fail a requirement of the Gloas fork.
+    /// The component, such as a beacon node, is known to fail a requirement of a fork.
     Unmet = 0,
-    /// It is unknown whether the component meets the Gloas requirement, because it hung or returned an unusable response.
+    /// It is unknown whether the component meets the requirement, because it hung or returned an unusable response.
     Unknown = 16,
 }
 
-/// A Gloas requirement that is unmet or could not be tested. Gaps appear in alerts, so they never contain text from a component's response.
+/// A requirement of a fork that is unmet or could not be tested. Gaps appear in alerts, so they never contain text from a component's response.
 ///
 /// Gaps revealed by real duties are stored on disk, so the variant names must not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,21 +71,21 @@ pub enum Gap {
     ///
     /// To count as ready for Gloas, the client must use the cluster's fee recipient. The node cannot check that until the client sends one.
     ClientSilent,
-    /// A remote signer refuses to sign some kinds of Gloas messages. The fields are the signer's name and the names of those kinds.
-    SignerRefuses(String, Vec<String>),
+    /// A remote signer refuses to sign some kinds of a fork's messages. The fields are the signer's name, the names of those kinds, and
+    /// the fork.
+    SignerRefuses(String, Vec<String>, #[serde(default = "stored_without_fork")] Fork),
     /// This remote signer, or a proxy in front of it, rejects requests as large as a payload.
     SignerLimitsSize(String),
-    /// The test of whether a remote signer can sign Gloas messages was inconclusive. The fields are the signer's name and its response.
+    /// The test of whether a remote signer can sign a fork's messages was inconclusive. The fields are the signer's name and its response.
     SignerUntested(String, TestResponse),
-    /// A beacon node has not scheduled Gloas, or has scheduled it for the wrong epoch. The fields are the beacon node's name and the
-    /// expected fork epoch.
-    BeaconNodeLacksFork(String, Epoch),
+    /// This beacon node has not scheduled this fork for this epoch.
+    BeaconNodeLacksFork(String, Fork, Epoch),
     /// This beacon node does not serve these API routes.
     BeaconNodeLacksRoutes(String, Vec<String>),
     /// This beacon node rejected a test request with an empty list of proposer preferences, which may mean that it does not have that
     /// endpoint.
     BeaconNodeRefusesTest(String),
-    /// The test of whether a beacon node supports Gloas was inconclusive. The fields are the beacon node's name and its response.
+    /// The test of whether a beacon node supports a fork was inconclusive. The fields are the beacon node's name and its response.
     BeaconNodeUntested(String, TestResponse),
     /// The cluster runs on a public network, but a builder's URL is invalid or uses a reserved domain such as `.example`. The fields are
     /// the builder's name and the network's name.
@@ -112,16 +112,16 @@ pub enum Gap {
     ExecutionClient(String, ExecutionProblem),
 }
 
-/// What came back from a test for Gloas support, when the outcome showed neither support nor the lack of it. The tested service is, for
+/// What came back from a readiness test, when the outcome showed neither support nor the lack of it. The tested service is, for
 /// example, a beacon node or a remote signer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TestResponse {
-    /// The request that tests for Gloas support got no response.
+    /// The test request got no response.
     Nothing,
-    /// The request that tests for Gloas support got a response with this HTTP status.
+    /// The test request got a response with this HTTP status.
     Status(u16),
-    /// The request that tests for Gloas support got a response that could not be parsed.
+    /// The test request got a response that could not be parsed.
     Unusable,
 }
 
@@ -137,8 +137,22 @@ pub enum ExecutionProblem {
     Untested,
 }
 
+/// Before Heze, a stored refusal did not name its fork.
+fn stored_without_fork() -> Fork {
+    Fork::Gloas
+}
+
 impl Gap {
-    /// Returns the kind of program that has this Gloas readiness problem, such as a beacon node or a remote signer.
+    /// Returns the fork from which on this gap costs blocks or fees. `next` stands in where a test has not shown which.
+    pub(crate) fn fork(&self, next: Fork) -> Fork {
+        match self {
+            Gap::SignerRefuses(.., fork) | Gap::BeaconNodeLacksFork(_, fork, _) => *fork,
+            Gap::SignerUntested(..) | Gap::BeaconNodeUntested(..) => next,
+            _ => Fork::Gloas,
+        }
+    }
+
+    /// Returns the kind of program that has this gap, such as a beacon node or a remote signer.
     pub fn component(&self) -> Component {
         match self {
             Gap::ClientFeeRecipient(..)
@@ -164,7 +178,7 @@ impl Gap {
         }
     }
 
-    /// Returns true if this Gloas readiness problem may be a false alarm.
+    /// Returns true if this gap may be a false alarm.
     ///
     /// There is one such case. The node tests a beacon node by sending it an empty list of proposer preferences. A beacon node may reject
     /// the empty list even though it supports Gloas. The operator could do nothing about that, so the rejection raises no alert.
@@ -178,14 +192,14 @@ impl Gap {
     /// then covers `other` if `self` lists every type that `other` lists.
     pub(crate) fn covers(&self, other: &Gap) -> bool {
         match (self, other) {
-            (Gap::SignerRefuses(name, kinds), Gap::SignerRefuses(other_name, others)) => {
-                name == other_name && others.iter().all(|kind| kinds.contains(kind))
+            (Gap::SignerRefuses(name, kinds, fork), Gap::SignerRefuses(other_name, others, other_fork)) => {
+                (name, fork) == (other_name, other_fork) && others.iter().all(|kind| kinds.contains(kind))
             }
             _ => self == other,
         }
     }
 
-    /// Returns `Grade::Unmet` if this problem shows that the component is not ready for Gloas, or `Grade::Unknown` if the test was
+    /// Returns `Grade::Unmet` if this problem shows that the component is not ready, or `Grade::Unknown` if the test was
     /// inconclusive.
     pub fn grade(&self) -> Grade {
         match self {
@@ -203,19 +217,19 @@ impl Gap {
     }
 }
 
-/// A bit set that says which of a node's components are not ready for Gloas, and which could not be tested. Peers learn only this, never an
+/// A bit set that says which of a node's components are not ready for the forks, and which could not be tested. Peers learn only this, never an
 /// address or any text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GapKinds(pub u32);
 
 impl GapKinds {
-    /// Summarises Gloas readiness problems (`gaps`) as a bit set. It records only which kinds of component are affected, and whether they
+    /// Summarises `gaps` as a bit set. It records only which kinds of component are affected, and whether they
     /// are not ready or could not be tested.
     pub fn of(gaps: &[Gap]) -> GapKinds {
         GapKinds(gaps.iter().fold(0, |bits, gap| bits | bit(gap.component(), gap.grade())))
     }
 
-    /// Returns every pair of a component type (beacon node, builder and so on) and a Gloas readiness grade. The pairs with `Grade::Unmet`
+    /// Returns every pair of a component type (beacon node, builder and so on) and a grade. The pairs with `Grade::Unmet`
     /// (not ready) come first, then those with `Grade::Unknown` (could not be tested).
     pub(crate) fn all() -> impl Iterator<Item = (Component, Grade)> {
         [Grade::Unmet, Grade::Unknown]
@@ -242,7 +256,7 @@ mod tests {
         assert_eq!(unmet, [1, 2, 4, 8, 16]);
         let gaps = [
             Gap::SignerUntested(String::new(), TestResponse::Nothing),
-            Gap::BeaconNodeLacksFork(String::new(), Epoch(1)),
+            Gap::BeaconNodeLacksFork(String::new(), Fork::Heze, Epoch(1)),
         ];
         assert_eq!(GapKinds::of(&gaps), GapKinds(0x4_0001));
     }

@@ -1,4 +1,4 @@
-//! Probes whether a remote signer supports the messages of the Gloas fork.
+//! Probes whether a remote signer supports the messages of a fork from Gloas on.
 //!
 //! The probe signs nothing. Its requests use a key that no signer holds, so a signer that understands a request responds that the key is
 //! unknown. But a signer that looks up the key first gives that response even to a message that it does not understand. So its responses to
@@ -22,7 +22,7 @@ use super::connection::Reuse;
 use super::request::Request;
 use super::{RemoteSigner, SIGNATURE_MAX};
 
-/// The public key in the requests that test a signer's Gloas support. It is the point at infinity, which is not a valid public key, so no
+/// The public key in the requests that test a signer. It is the point at infinity, which is not a valid public key, so no
 /// signer can sign for it.
 const NOBODY: PublicKeyBytes = infinity_key();
 
@@ -37,50 +37,50 @@ const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
 const SIZE_COUNTS: Duration = Duration::from_secs(3_600);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum GloasSupport {
+pub enum ForkSupport {
     /// The signer understands every kind of message.
     Complete,
     /// The signer rejects these kinds of messages.
     Lacks(BTreeSet<&'static str>),
     /// The signer rejects requests as large as an execution payload.
     LimitsSize,
-    /// The signer's response to the test requests, or the lack of one, does not show whether it supports Gloas.
+    /// The signer's response to the test requests, or the lack of one, does not show whether it supports the fork.
     Unknown {
         /// The HTTP status, if a response arrived in time.
         status: Option<u16>,
     },
 }
 
-/// The record of how a signer has responded to earlier Gloas requests and probes.
+/// The record of how a signer has responded to one fork's requests and probes. Signatures under one fork prove nothing about the next.
 #[derive(Debug, Default)]
 pub(super) struct Experience {
-    /// For each kind of Gloas message, the outcome of the latest signing request for a duty. Test requests do not count.
-    /// `RemoteSigner::take_gloas_responses` returns the outcomes and empties this map.
-    responses: BTreeMap<&'static str, GloasSupport>,
+    /// For each kind of message, the outcome of the latest signing request for a duty. Test requests do not count.
+    /// `RemoteSigner::take_fork_responses` returns the outcomes and empties this map.
+    responses: BTreeMap<&'static str, ForkSupport>,
     /// When the signer last accepted a probe request that was padded to the size of a real execution payload.
     took_padding_at: Option<Instant>,
-    /// The kinds of Gloas message that the signer has signed for a duty. A kind is removed if the signer later rejects it as unsupported or
+    /// The kinds of message that the signer has signed for a duty. A kind is removed if the signer later rejects it as unsupported or
     /// too large. Test requests do not count.
     signed: BTreeSet<&'static str>,
-    /// Set when the signer passes the test requests for Gloas support. Cleared when it later rejects them.
+    /// Set when the signer passes the test requests. Cleared when it later rejects them.
     passes_probe: bool,
 }
 
 impl Experience {
-    /// Records what the HTTP status of a signing request for a duty shows about the signer's support for the Gloas message type `kind`. An
+    /// Records what the HTTP status of a signing request for a duty shows about the signer's support for the message type `kind`. An
     /// inconclusive status is ignored. Do not call this for test requests.
     pub(super) fn note(&mut self, kind: &'static str, status: u16) {
         let shown = match status {
-            200 => GloasSupport::Complete,
+            200 => ForkSupport::Complete,
             413 => {
                 self.took_padding_at = None;
-                GloasSupport::LimitsSize
+                ForkSupport::LimitsSize
             }
-            400 | 422 | 501 => GloasSupport::Lacks([kind].into()),
+            400 | 422 | 501 => ForkSupport::Lacks([kind].into()),
             _ => return,
         };
 
-        if shown == GloasSupport::Complete {
+        if shown == ForkSupport::Complete {
             self.signed.insert(kind);
         } else {
             self.signed.remove(kind);
@@ -88,19 +88,19 @@ impl Experience {
         self.responses.insert(kind, shown);
     }
 
-    /// Returns the remote signer's Gloas support: the probe's result, `probed`, corrected by what the signer has really signed.
+    /// Returns the remote signer's support: the probe's result, `probed`, corrected by what the signer has really signed.
     ///
     /// The probe asks for signatures with a key that does not exist, and a signer that understands a request responds with 404. A signer
-    /// might reject the probe and still sign real Gloas messages. So a kind of message that the signer has signed for a duty counts as
+    /// might reject the probe and still sign real messages. So a kind of message that the signer has signed for a duty counts as
     /// supported, even if the probe was rejected. A passed probe needs no such evidence.
     ///
     /// If the signer rejects a probe after passing an earlier one, the signer has changed, so its earlier signatures no longer count.
-    fn weigh(&mut self, probed: GloasSupport) -> GloasSupport {
+    fn weigh(&mut self, probed: ForkSupport) -> ForkSupport {
         let is_rejected = matches!(
             probed,
-            GloasSupport::Lacks(_) | GloasSupport::Unknown { status: Some(400..=403 | 422 | 500) }
+            ForkSupport::Lacks(_) | ForkSupport::Unknown { status: Some(400..=403 | 422 | 500) }
         );
-        if probed == GloasSupport::Complete {
+        if probed == ForkSupport::Complete {
             self.passes_probe = true;
         } else if is_rejected && std::mem::take(&mut self.passes_probe) {
             // The signer has changed, so its earlier signatures prove nothing.
@@ -108,71 +108,77 @@ impl Experience {
         }
 
         match probed {
-            GloasSupport::Lacks(kinds) if kinds.is_subset(&self.signed) => GloasSupport::Complete,
-            GloasSupport::Lacks(kinds) => GloasSupport::Lacks(&kinds - &self.signed),
-            GloasSupport::Unknown { .. } if is_rejected && !self.signed.is_empty() => GloasSupport::Complete,
+            ForkSupport::Lacks(kinds) if kinds.is_subset(&self.signed) => ForkSupport::Complete,
+            ForkSupport::Lacks(kinds) => ForkSupport::Lacks(&kinds - &self.signed),
+            ForkSupport::Unknown { .. } if is_rejected && !self.signed.is_empty() => ForkSupport::Complete,
             other => other,
         }
     }
 }
 
 impl RemoteSigner {
-    /// Probes the signer with each kind of message that Gloas adds or changes. `epoch` is the fork's first epoch.
-    pub async fn test_gloas(&self, spec: &Spec, epoch: Epoch) -> GloasSupport {
+    /// Probes the signer with each kind of message that names its fork. `epoch` is the fork's first epoch.
+    pub async fn test_fork(&self, spec: &Spec, epoch: Epoch) -> ForkSupport {
         let tested = self.send_samples(spec, epoch).await;
-        self.gloas.lock().weigh(tested)
+        self.forks.lock().entry(spec.fork_at(epoch)).or_default().weigh(tested)
     }
 
-    /// Returns the latest outcome of a real signing request for each kind of Gloas message: signed, rejected as unsupported, or rejected as
-    /// too large. Other failures are ignored, as are the probes that `test_gloas` sends.
+    /// Returns the latest outcome of a real signing request for each fork and kind of message: signed, rejected as unsupported, or rejected
+    /// as too large. Other failures are ignored, as are the probes that `test_fork` sends.
     ///
     /// Covers only the requests since the previous call.
-    pub fn take_gloas_responses(&self) -> BTreeMap<&'static str, GloasSupport> {
-        std::mem::take(&mut self.gloas.lock().responses)
+    pub fn take_fork_responses(&self) -> Vec<(Fork, &'static str, ForkSupport)> {
+        let mut responses = Vec::new();
+        for (fork, experience) in self.forks.lock().iter_mut() {
+            let of_fork = std::mem::take(&mut experience.responses);
+            responses.extend(of_fork.into_iter().map(|(kind, support)| (*fork, kind, support)));
+        }
+        responses
     }
 
-    /// Tests the signer's Gloas support by sending it a dummy signing request for each kind of message. The requests go one at a time, so
+    /// Tests the signer by sending it a dummy signing request for each kind of message. The requests go one at a time, so
     /// that a hanging signer ties up only one of the connections that duties need.
-    async fn send_samples(&self, spec: &Spec, epoch: Epoch) -> GloasSupport {
+    async fn send_samples(&self, spec: &Spec, epoch: Epoch) -> ForkSupport {
         let messages =
             OrderedMessage::all(samples(spec, epoch).map(|message| (GroupKey(NOBODY), message)), spec);
         let mut lacking = BTreeSet::new();
         for message in &messages {
             let request = Request::new(message, Some(spec)).expect("each sample has a request");
-            match (self.request_for_unknown_key(request.to_json()).await, request.gloas_kind()) {
+            match (self.request_for_unknown_key(request.to_json()).await, request.fork_and_kind()) {
                 (Some(404), _) => {}
-                (Some(400 | 422 | 500 | 501), Some(kind)) => _ = lacking.insert(kind),
-                (status, _) if lacking.is_empty() => return GloasSupport::Unknown { status },
+                (Some(400 | 422 | 500 | 501), Some((_, kind))) => _ = lacking.insert(kind),
+                (status, _) if lacking.is_empty() => return ForkSupport::Unknown { status },
                 _ => break,
             }
         }
         if !lacking.is_empty() {
-            return GloasSupport::Lacks(lacking);
+            return ForkSupport::Lacks(lacking);
         }
 
         let mut requests = messages
             .iter()
             .map(|message| Request::new(message, Some(spec)).expect("each sample has a request"));
         let payload = requests.find(Request::is_payload).expect("one sample is a payload");
-        self.test_size(payload.to_json()).await
+        self.test_size(spec.fork_at(epoch), payload.to_json()).await
     }
 
     /// Tests the signer's request size limit by resending the test request `json`, padded to the size of a real payload. The padding is
     /// trailing whitespace, which is not part of the message and so is never hashed.
-    async fn test_size(&self, mut json: Vec<u8>) -> GloasSupport {
-        if self.gloas.lock().took_padding_at.is_some_and(|time| time.elapsed() < SIZE_COUNTS) {
-            return GloasSupport::Complete;
+    async fn test_size(&self, fork: Fork, mut json: Vec<u8>) -> ForkSupport {
+        let took_padding_at = self.forks.lock().entry(fork).or_default().took_padding_at;
+        if took_padding_at.is_some_and(|time| time.elapsed() < SIZE_COUNTS) {
+            return ForkSupport::Complete;
         }
 
         json.append(&mut vec![b' '; PAYLOAD_REQUEST_BYTES]);
         match self.request_for_unknown_key(json).await {
             Some(404) => {
-                self.gloas.lock().took_padding_at = Some(Instant::now());
-                GloasSupport::Complete
+                self.forks.lock().entry(fork).or_default().took_padding_at = Some(Instant::now());
+                ForkSupport::Complete
             }
             // Only the size differs from a request that has passed.
-            Some(400..=403 | 413 | 422) => GloasSupport::LimitsSize,
-            status => GloasSupport::Unknown { status },
+            Some(400..=403 | 413 | 422) => ForkSupport::LimitsSize,
+            status => ForkSupport::Unknown { status },
         }
     }
 
@@ -191,7 +197,7 @@ const fn infinity_key() -> PublicKeyBytes {
     PublicKeyBytes(bytes)
 }
 
-/// Returns the dummy messages that test whether a signer supports Gloas.
+/// Returns the dummy messages that test whether a signer supports the fork of `epoch`.
 ///
 /// The messages are sent with a public key that no signer can hold, so nothing gets signed. A signer that understands a message responds
 /// with 404, "unknown key". Certain other errors count as a lack of support.
@@ -245,27 +251,26 @@ mod tests {
             experience.note(kind, status);
         }
 
-        let expected =
-            [GloasSupport::Complete, GloasSupport::LimitsSize, GloasSupport::Lacks(["votes"].into())];
+        let expected = [ForkSupport::Complete, ForkSupport::LimitsSize, ForkSupport::Lacks(["votes"].into())];
         assert!(experience.responses.values().eq(&expected));
-        assert_eq!(experience.weigh(GloasSupport::Unknown { status: Some(400) }), GloasSupport::Complete);
+        assert_eq!(experience.weigh(ForkSupport::Unknown { status: Some(400) }), ForkSupport::Complete);
     }
 
     #[test]
     fn real_signatures_outweigh_a_rejected_probe_unless_the_signer_used_to_pass_it() {
-        let lacks = |kinds: &[&'static str]| GloasSupport::Lacks(kinds.iter().copied().collect());
-        let unknown = |status| GloasSupport::Unknown { status };
+        let lacks = |kinds: &[&'static str]| ForkSupport::Lacks(kinds.iter().copied().collect());
+        let unknown = |status| ForkSupport::Unknown { status };
         let mut experience = Experience::default();
         assert_eq!(experience.weigh(unknown(Some(403))), unknown(Some(403)));
 
         experience.note("blocks", 200);
         for (probed, expected) in [
-            (unknown(Some(403)), GloasSupport::Complete),
+            (unknown(Some(403)), ForkSupport::Complete),
             (unknown(Some(503)), unknown(Some(503))),
             (unknown(None), unknown(None)),
             (lacks(&["blocks", "payloads"]), lacks(&["payloads"])),
-            (lacks(&["blocks"]), GloasSupport::Complete),
-            (GloasSupport::Complete, GloasSupport::Complete),
+            (lacks(&["blocks"]), ForkSupport::Complete),
+            (ForkSupport::Complete, ForkSupport::Complete),
             (lacks(&["blocks"]), lacks(&["blocks"])),
         ] {
             assert_eq!(experience.weigh(probed.clone()), expected, "{probed:?}");

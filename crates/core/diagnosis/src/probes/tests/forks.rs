@@ -1,7 +1,7 @@
 //! The readiness for Gloas.
 
 use super::*;
-use crate::gloas::{ForkReadiness, Gap};
+use crate::forks::{ForkReadiness, Gap};
 use crate::probes::signers::RemoteSigner;
 use crate::status::Subject;
 
@@ -13,7 +13,7 @@ fn scheduled(change: impl FnOnce(&mut Probes)) -> Found {
 }
 
 fn run_ready_node(probes: &mut Probes) {
-    probes.node().status.verdict.gloas = ForkReadiness::Ready;
+    probes.node().status.verdict.fork_readiness = ForkReadiness::Ready;
 }
 
 #[test]
@@ -31,14 +31,17 @@ fn each_component_counts_for_the_readiness() {
         |probes| probes.member().signers.all = vec![Signer::Remote(Err("down".to_owned()))],
         |probes| probes.member().signers.all.clear(),
         |probes| probes.cluster = Cluster::NotJoined(String::new()),
-        |probes| probes.node().status.verdict.gloas = ForkReadiness::Untested,
+        |probes| probes.node().status.verdict.fork_readiness = ForkReadiness::Untested,
     ];
     for change in untested {
         scheduled(change).assert(READINESS, POOR, "not fully verified");
     }
 
     let unmet: [fn(&mut Probes); 3] = [
-        |probes| probes.beacon_nodes.gloas_gaps = vec![Gap::BeaconNodeLacksFork("a".to_owned(), Epoch(10))],
+        |probes| {
+            probes.beacon_nodes.fork_gaps =
+                vec![Gap::BeaconNodeLacksFork("a".to_owned(), Fork::Gloas, Epoch(10))]
+        },
         |probes| probes.member().execution_gap = Some(Gap::NoExecutionClient),
         |probes| probes.builders.is_on = true,
     ];
@@ -46,7 +49,7 @@ fn each_component_counts_for_the_readiness() {
         let found = scheduled(change);
         found.assert(READINESS, POOR, "not ready");
         let finding = found.get("Gloas").expect("the cause is named");
-        assert!(finding.key == Subject::Gloas && finding.help.ends_with('.'), "{finding:?}");
+        assert!(finding.key == Subject::ForkReadiness && finding.help.ends_with('.'), "{finding:?}");
     }
 }
 
@@ -111,7 +114,7 @@ fn a_signer_with_a_gap_is_not_good() {
             name: "s".to_owned(),
             latency: ms(3),
             keys: keys(&[1, 2]),
-            gloas_gap: Some(gap.clone()),
+            fork_gap: Some(gap.clone()),
         };
         probes.member().signers.all = vec![Signer::Remote(Ok(signer))];
     });

@@ -5,8 +5,8 @@ use beacon::api::ProposerPreparation;
 use beacon::server::ClientSettings;
 use cluster::GroupKey;
 use diagnosis::attempts::{Component, Work};
-use diagnosis::gloas::{Gap, first_epoch};
-use diagnosis::observations::GloasTest;
+use diagnosis::forks::Gap;
+use diagnosis::observations::ForkTest;
 use diagnosis::validator_status::Stage;
 use duty::{DutyKind, EpochDuties};
 use eth::{
@@ -32,7 +32,7 @@ pub(super) async fn watch(chain: &ChainClient) {
     let status = &chain.config.status;
     let started = chain.config.clock.now();
     let mut active_slots = 0;
-    status.update(|state| state.gloas.expect(GloasTest::ValidatorClient));
+    status.update(|state| state.forks.expect(ForkTest::ValidatorClient));
 
     loop {
         let now = chain.quiet_moment().await;
@@ -50,7 +50,7 @@ pub(super) async fn watch(chain: &ChainClient) {
                 && started.0 <= spec.slot_start_ns(earliest)
         });
         if let Some((slot, gaps)) = proposal {
-            status.note_gloas_attempt(
+            status.note_fork_attempt(
                 Component::ValidatorClient,
                 Work::Duty(DutyKind::ProposerPreferences),
                 slot,
@@ -67,9 +67,9 @@ pub(super) async fn watch(chain: &ChainClient) {
         }
 
         if is_unseen && gaps.is_empty() {
-            status.update(|state| state.gloas.expect(GloasTest::ValidatorClient));
+            status.update(|state| state.forks.expect(ForkTest::ValidatorClient));
         } else {
-            status.note_gloas_gaps(GloasTest::ValidatorClient, &gaps);
+            status.note_fork_gaps(ForkTest::ValidatorClient, &gaps);
         }
     }
 }
@@ -80,7 +80,7 @@ impl ChainClient {
     }
 
     pub(crate) fn note_client_settings(&self, settings: ClientSettings) {
-        if first_epoch(&self.config.spec).is_none() {
+        if self.config.spec.fork_epoch(Fork::Gloas).is_none() {
             return;
         }
 

@@ -3,7 +3,7 @@
 use axum::Router;
 use axum::http::{StatusCode, Uri};
 use cluster::builders::{Builder, BuilderList};
-use diagnosis::gloas::Grade;
+use diagnosis::forks::Grade;
 use eth::{BuilderConfig, Fork, PublicKeyBytes, SignatureBytes, Slot};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -72,6 +72,16 @@ async fn a_beacon_node_needs_the_fork_and_its_routes() {
         scene.respond(status, body);
         assert_eq!(grade(scene.beacon_node().await), expected, "{status} {body}");
     }
+}
+
+#[tokio::test]
+async fn a_beacon_node_needs_every_fork_ahead() {
+    let scene = Scene::scheduling(Fork::Gloas).await;
+    let heze = eth::Epoch(u64::MAX - 1);
+    let spec = eth::LocalForks::LATEST.with(Fork::Heze, heze).apply(local_spec(Fork::Gloas));
+
+    let gap = test_beacon_node(&scene.chain.config.client, 0, &spec).await;
+    assert!(matches!(gap, Some(Gap::BeaconNodeLacksFork(_, Fork::Heze, epoch)) if epoch == heze), "{gap:?}");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Probes individual beacon nodes for Gloas readiness. Each method selects a beacon node by `position`, an index into
+//! Probes individual beacon nodes for fork readiness. Each method selects a beacon node by `position`, an index into
 //! [`Client::endpoints`].
 //!
 //! No duty waits for these requests. So they are cancelled at their timeout, and do not affect a beacon node's health.
@@ -74,17 +74,17 @@ impl Client {
     /// the configured list.
     ///
     /// Probes the route by posting an empty list, for which no beacon node builds or publishes anything. Also probes each Gloas route that
-    /// earlier requests found missing, to keep [`Client::missing_gloas_routes`] up to date.
+    /// earlier requests found missing, to keep [`Client::missing_gloas_routes`] up to date. The requests name `fork` as their version.
     ///
     /// # Errors
     /// The endpoint fails, or returns an unusable response.
-    pub async fn test_gloas_routes(&self, position: usize) -> Result<bool, Problem> {
+    pub async fn test_gloas_routes(&self, position: usize, fork: Fork) -> Result<bool, Problem> {
         for route in self.missing_gloas_routes(position).into_iter().filter(|route| *route != PREFERENCES) {
             let path = if route == BLOCKS { format!("{route}0") } else { route.to_owned() };
-            self.probe(position, path).await?;
+            self.probe(position, path, fork).await?;
         }
 
-        let probed = self.probe(position, PREFERENCES.to_owned()).await;
+        let probed = self.probe(position, PREFERENCES.to_owned(), fork).await;
         if self.has_accepted_preferences(position) {
             return Ok(true);
         }
@@ -94,16 +94,16 @@ impl Client {
             // Prysm rejects an empty list with the same status that Lighthouse returns for an unknown route. But Prysm uses a different
             // status for unknown routes, so probe one.
             Probed::Rejected => {
-                Ok(matches!(self.probe(position, UNKNOWN_ROUTE.to_owned()).await, Ok(Probed::NoRoute)))
+                Ok(matches!(self.probe(position, UNKNOWN_ROUTE.to_owned(), fork).await, Ok(Probed::NoRoute)))
             }
         }
     }
 
     /// Tests whether the endpoint supports the API route `path`. It posts an empty list, because that has no side effects.
-    async fn probe(&self, position: usize, path: String) -> Result<Probed, Problem> {
+    async fn probe(&self, position: usize, path: String, fork: Fork) -> Result<Probed, Problem> {
         let call = Call::submit(&self.inner.config, PROBE, path, MediaType::Json, Bytes::from_static(b"[]"));
         let endpoint = &self.inner.endpoints[position];
-        match self.exchange_within(TIMEOUT, endpoint, &call.with_fork(Fork::Gloas), &empty_or_json).await {
+        match self.exchange_within(TIMEOUT, endpoint, &call.with_fork(fork), &empty_or_json).await {
             Ok(()) => Ok(Probed::Accepted),
             Err(Problem::Status { code, .. }) if lacks_route(code) => Ok(Probed::NoRoute),
             Err(Problem::Status { code, .. }) if refuses_content(code) => Ok(Probed::Rejected),

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use cluster::builders::{BUILDERS_MAX, Builder};
-use diagnosis::gloas::{self, Gap};
-use diagnosis::observations::GloasTest;
+use diagnosis::forks::{ForkDates, Gap};
+use diagnosis::observations::ForkTest;
 use earnings::{Fee, Reader};
 use futures::future::join_all;
-use setup::gloas::{BuilderKeys, query_builder};
+use setup::fork_readiness::{BuilderKeys, query_builder};
 use store::clock::unix_now;
 use url::{Host, Url};
 
@@ -59,7 +59,7 @@ async fn test_response(chain: &ChainClient, builder: Builder, reachable: &Reacha
     let name = builder.name();
     let address = builder.url.parse().ok().filter(|address| !is_made_up(address));
     let Some(address) = address else {
-        let network = diagnosis::gloas::public_network(&chain.config.spec)?.name;
+        let network = diagnosis::forks::public_network(&chain.config.spec)?.name;
         return Some(Gap::BuilderWithoutAddress(name, network.to_string()));
     };
     // A sidecar's loopback address is one of the beacon node's machine.
@@ -100,7 +100,7 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
     let config = &chain.config;
     let started = unix_now();
     let mut list = config.builders.list();
-    let mut since = list.timestamp.max(gloas::begins(&config.spec).unwrap_or(0));
+    let mut since = list.timestamp.max(ForkDates::of(&config.spec).begins(eth::Fork::Gloas).unwrap_or(0));
     let mut last_inputs = None;
     loop {
         chain.quiet_moment().await;
@@ -121,7 +121,7 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
         let mut listed = list.with_own(&config.builders.own);
         listed.truncate(list.builders.len());
         let wins = Wins { blocks: blocks.iter().collect(), started, chosen: config.client.chosen_builders() };
-        config.status.note_gloas_gaps(GloasTest::BuilderWins, wins.gap(&listed).as_slice());
+        config.status.note_fork_gaps(ForkTest::BuilderWins, wins.gap(&listed).as_slice());
     }
 }
 

@@ -1,17 +1,17 @@
-//! Tests whether the components that a node depends on are ready for Gloas (docs/operate/gloas.md). `phalanx check` runs these tests once,
-//! and a running node repeats them. Each test ends within seconds, and returns the readiness gap that it found, if any.
+//! Tests whether the components that a node depends on are ready for the forks (docs/operate/gloas.md). `phalanx check` runs these tests
+//! once, and a running node repeats them. Each test ends within seconds, and returns the gap that it found, if any.
 
 use std::collections::BTreeSet;
 
 use beacon::{Client, Problem};
 use cluster::builders::{Builder, BuilderList};
-use custody::Signer as _;
-use diagnosis::gloas::{ExecutionProblem, Gap, TestResponse, first_epoch, public_network};
-use eth::{Address, PublicKeyBytes, Slot, Spec};
+use custody::{EpochClock, Signer as _};
+use diagnosis::forks::{ExecutionProblem, Gap, TestResponse, public_network, to_test};
+use eth::{Address, Fork, PublicKeyBytes, ScheduledFork, Slot, Spec};
 use https::execution::Rpc;
 use https::web;
 use serde_json::json;
-use signer::{GloasSupport, RemoteSigner};
+use signer::{ForkSupport, RemoteSigner};
 use url::Url;
 
 /// Maximum size of a builder's status response, which should be empty.
@@ -21,42 +21,50 @@ const STATUS_BYTES: usize = 64 << 10;
 /// the fork has no builder registry.
 const FIRST_BLOCK_SLOTS: u64 = 2;
 
-/// Tests whether a remote signer supports all Gloas message types. Returns `None` if it does, or if Gloas is not scheduled.
+/// Tests whether a remote signer supports the messages of the active fork and of each later one, from Gloas on.
 pub async fn test_signer(signer: &RemoteSigner, spec: &Spec) -> Option<Gap> {
-    gap_of_signer(&signer.name(), signer.test_gloas(spec, first_epoch(spec)?).await)
+    for ScheduledFork { fork, epoch, .. } in to_test(spec, EpochClock::of(spec).current_epoch()) {
+        if let Some(gap) = gap_of_signer(&signer.name(), fork, signer.test_fork(spec, epoch).await) {
+            return Some(gap);
+        }
+    }
+    None
 }
 
-/// Returns the problem to report (a `Gap`) if the remote signer `name` does not fully support Gloas, or if its support is unknown. Returns
-/// `None` if support is complete.
-pub fn gap_of_signer(name: &str, support: GloasSupport) -> Option<Gap> {
+/// Returns the gap to report unless the remote signer `name` fully supports `fork`.
+pub fn gap_of_signer(name: &str, fork: Fork, support: ForkSupport) -> Option<Gap> {
     let response = match support {
-        GloasSupport::Complete => return None,
-        GloasSupport::Lacks(kinds) => {
-            return Some(Gap::SignerRefuses(name.to_string(), kinds.into_iter().map(String::from).collect()));
+        ForkSupport::Complete => return None,
+        ForkSupport::Lacks(kinds) => {
+            return Some(Gap::SignerRefuses(
+                name.to_string(),
+                kinds.into_iter().map(String::from).collect(),
+                fork,
+            ));
         }
-        GloasSupport::LimitsSize => return Some(Gap::SignerLimitsSize(name.to_string())),
-        GloasSupport::Unknown { status } => status.map_or(TestResponse::Nothing, TestResponse::Status),
+        ForkSupport::LimitsSize => return Some(Gap::SignerLimitsSize(name.to_string())),
+        ForkSupport::Unknown { status } => status.map_or(TestResponse::Nothing, TestResponse::Status),
     };
     Some(Gap::SignerUntested(name.to_string(), response))
 }
 
-/// Tests whether the beacon node at `position` is ready for Gloas. It must schedule the fork for the same epoch as `spec`, and serve the
-/// Gloas routes.
-///
-/// Returns the problem found. Returns `None` if the test passes, or if `spec` does not schedule Gloas.
+/// Tests whether the beacon node at `position` is ready for the forks from Gloas on. It must schedule them for the same epochs as `spec`,
+/// and serve the Gloas routes.
 pub async fn test_beacon_node(client: &Client, position: usize, spec: &Spec) -> Option<Gap> {
-    let epoch = first_epoch(spec)?;
+    let forks: Vec<ScheduledFork> = to_test(spec, EpochClock::of(spec).current_epoch()).collect();
+    let first = forks.first()?.fork;
     let name = client.endpoints().swap_remove(position);
     let unknown = |problem| Gap::BeaconNodeUntested(name.clone(), behaviour(&problem));
     let reported = match client.reported_spec_at(position).await {
         Ok(reported) => reported,
         Err(problem) => return Some(unknown(problem)),
     };
-    if first_epoch(&reported) != Some(epoch) {
-        return Some(Gap::BeaconNodeLacksFork(name, epoch));
+    let lacking = forks.iter().find(|ours| reported.fork_epoch(ours.fork) != Some(ours.epoch));
+    if let Some(lacking) = lacking {
+        return Some(Gap::BeaconNodeLacksFork(name, lacking.fork, lacking.epoch));
     }
 
-    let tested = client.test_gloas_routes(position).await;
+    let tested = client.test_gloas_routes(position, first).await;
     let missing = Vec::from_iter(client.missing_gloas_routes(position));
     if !missing.is_empty() {
         return Some(Gap::BeaconNodeLacksRoutes(name, missing.into_iter().map(String::from).collect()));
@@ -99,7 +107,7 @@ impl BuilderKeys {
     /// Gloas fork. Until then the head may still be a pre-Gloas block, whose state has no builder registry.
     pub fn can_be_known(spec: &Spec, now: Slot) -> bool {
         let earlier = spec.epoch_of(Slot(now.0.saturating_sub(FIRST_BLOCK_SLOTS)));
-        first_epoch(spec).is_some_and(|first| first <= earlier)
+        spec.fork_epoch(Fork::Gloas).is_some_and(|first| first <= earlier)
     }
 
     /// Queries the beacon nodes in turn until all keys in `list` are found, because a lagging one may not know a new builder yet.
@@ -169,7 +177,8 @@ pub async fn query_builder(address: &Url) -> Result<(), String> {
 /// payment itself. The test is skipped, and returns `None`, if Gloas is not scheduled or the cluster trusts no such promise from any
 /// builder in `list`.
 pub async fn test_execution_client(address: Option<&Url>, list: &BuilderList, spec: &Spec) -> Option<Gap> {
-    if first_epoch(spec).is_none() || list.builders.iter().all(|builder| builder.trusted_gwei == 0) {
+    if spec.fork_epoch(Fork::Gloas).is_none() || list.builders.iter().all(|builder| builder.trusted_gwei == 0)
+    {
         return None;
     }
     let Some(address) = address else { return Some(Gap::NoExecutionClient) };

@@ -1,5 +1,5 @@
-//! Runs the Gloas readiness checks, and keeps their results in the node's status up to date (docs/operate/gloas.md). The checks run
-//! concurrently, and never block a duty. Those that need no running node are in `setup::gloas`.
+//! Runs the fork readiness checks, and keeps their results in the node's status up to date (docs/operate/gloas.md). The checks run
+//! concurrently, and never block a duty. Those that need no running node are in `setup::fork_readiness`.
 
 mod builders;
 mod client;
@@ -14,10 +14,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use custody::Signer as _;
 use diagnosis::attempts::{Component, Work};
-use diagnosis::gloas::{Gap, Grade, first_epoch};
-use diagnosis::observations::GloasTest;
+use diagnosis::forks::{Gap, Grade};
+use diagnosis::observations::ForkTest;
 use futures::future::join_all;
-use setup::gloas::{BuilderKeys, gap_of_signer, test_beacon_node, test_execution_client, test_signer};
+use setup::fork_readiness::{
+    BuilderKeys, gap_of_signer, test_beacon_node, test_execution_client, test_signer,
+};
 use signer::RemoteSigner;
 use url::Url;
 
@@ -25,14 +27,14 @@ use self::schedule::Schedule;
 use crate::chain::ChainClient;
 use crate::chain::pace::Pace;
 
-/// How many epochs to wait before querying a beacon node again, after it has passed a check that it is ready for the Gloas fork.
+/// How many epochs to wait before querying a beacon node again, after it has passed a check that it is ready for the forks.
 const BEACON_NODE_EPOCHS: u64 = 8;
 
-/// How many epochs to wait before repeating a Gloas readiness test that has passed, such as the test of a remote signer. Tests that query a
+/// How many epochs to wait before repeating a fork readiness test that has passed, such as the test of a remote signer. Tests that query a
 /// beacon node use `BEACON_NODE_EPOCHS` instead.
 const OTHER_EPOCHS: u64 = 2;
 
-/// Keeps testing whether the beacon nodes, the validator client, the builders and the execution client are ready for the Gloas fork. Never
+/// Keeps testing whether the beacon nodes, the validator client, the builders and the execution client are ready for the forks. Never
 /// returns.
 ///
 /// `history` resolves to the path of the earnings database once that file is safe to read. Its records show which builders have won bids,
@@ -43,7 +45,7 @@ pub(crate) async fn watch(
     history: impl Future<Output = PathBuf>,
 ) {
     // The node restarts when its beacon nodes schedule a fork.
-    if first_epoch(&chain.config.spec).is_none() {
+    if chain.config.spec.fork_epoch(eth::Fork::Gloas).is_none() {
         return std::future::pending().await;
     }
     let config = &chain.config;
@@ -63,17 +65,17 @@ pub(crate) async fn watch(
     tokio::join!(
         join_all(beacon_nodes),
         client::watch(&chain),
-        repeat(&chain, GloasTest::BuilderKeys, known_keys, || builders::test_keys(&chain)),
-        repeat(&chain, GloasTest::BuildersRespond, list, || builders::test_responses(
+        repeat(&chain, ForkTest::BuilderKeys, known_keys, || builders::test_keys(&chain)),
+        repeat(&chain, ForkTest::BuildersRespond, list, || builders::test_responses(
             &chain,
             &reachable_builders
         )),
         payments,
-        repeat(&chain, GloasTest::ExecutionClient, list, execution_client),
+        repeat(&chain, ForkTest::ExecutionClient, list, execution_client),
     );
 }
 
-/// Keeps testing whether a remote signer can sign the message types that the Gloas fork adds. `position` is its index among the configured
+/// Keeps testing whether a remote signer can sign the messages of the scheduled forks. `position` is its index among the configured
 /// remote signers. Never returns.
 pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Arc<RemoteSigner>) {
     let status = &chain.config.status;
@@ -95,21 +97,21 @@ pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Ar
 
     let has_refused = || status.read(|state| state.attempts.failures().any(|it| it.component == component));
     tokio::join!(
-        repeat(&chain, GloasTest::RemoteSigner(position), has_refused, test),
+        repeat(&chain, ForkTest::RemoteSigner(position), has_refused, test),
         note_real_responses(&chain, &signer)
     );
 }
 
-/// Once per slot, records in the node's status whether the remote signer has signed or rejected the Gloas messages that duties needed.
+/// Once per slot, records in the node's status whether the remote signer has signed or rejected the messages that duties needed.
 /// Never returns.
 ///
-/// The node also tests the signer for Gloas support with dummy requests. But a signer can pass that test and still reject real messages.
+/// The node also tests the signer with dummy requests. But a signer can pass that test and still reject real messages.
 async fn note_real_responses(chain: &ChainClient, signer: &RemoteSigner) {
     loop {
         let slot = chain.quiet_moment().await;
-        for (kind, support) in signer.take_gloas_responses() {
-            let gaps = Vec::from_iter(gap_of_signer(&signer.name(), support));
-            chain.config.status.note_gloas_attempt(
+        for (fork, kind, support) in signer.take_fork_responses() {
+            let gaps = Vec::from_iter(gap_of_signer(&signer.name(), fork, support));
+            chain.config.status.note_fork_attempt(
                 Component::Signer(signer.name()),
                 Work::Message(kind.to_owned()),
                 slot,
@@ -129,23 +131,23 @@ async fn watch_beacon_node(chain: &ChainClient, position: usize) {
         )
     };
     let test = || test_beacon_node(&config.client, position, &config.spec);
-    repeat(chain, GloasTest::BeaconNode(position), signs, test).await;
+    repeat(chain, ForkTest::BeaconNode(position), signs, test).await;
 }
 
-/// Calls `run` repeatedly to test whether a component, such as a beacon node or signer, is ready for the Gloas fork. The test runs every
+/// Calls `run` repeatedly to test whether a component, such as a beacon node or signer, is ready for the forks. The test runs every
 /// few epochs, or sooner after a failure, in the quiet part of a slot.
 ///
 /// `signs` returns cached facts about the component, which serve as signs that it has changed. It makes no request. If its result changes,
 /// the test is due immediately.
-async fn repeat<S, F>(chain: &ChainClient, test: GloasTest, signs: impl Fn() -> S, run: impl Fn() -> F)
+async fn repeat<S, F>(chain: &ChainClient, test: ForkTest, signs: impl Fn() -> S, run: impl Fn() -> F)
 where
     S: PartialEq,
     F: Future<Output: IntoIterator<Item = Gap>>,
 {
-    let requests_beacon_node = matches!(test, GloasTest::BeaconNode(_) | GloasTest::BuilderKeys);
+    let requests_beacon_node = matches!(test, ForkTest::BeaconNode(_) | ForkTest::BuilderKeys);
     let epochs = if requests_beacon_node { BEACON_NODE_EPOCHS } else { OTHER_EPOCHS };
     let mut schedule = Schedule::new(epochs * chain.config.spec.slots_per_epoch);
-    chain.config.status.update(|state| state.gloas.expect(test));
+    chain.config.status.update(|state| state.forks.expect(test));
 
     let mut pace = Pace::new(chain.clone());
     loop {
@@ -155,7 +157,7 @@ where
         }
         let gaps = Vec::from_iter(run().await);
         if schedule.accept(slot, &gaps) {
-            chain.config.status.note_gloas_gaps(test, &gaps);
+            chain.config.status.note_fork_gaps(test, &gaps);
         }
     }
 }
