@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # The steps of .ci/release-check. Each has a function, and an entry in `inputs` with the paths that its result depends on.
 
-steps=(worlds determinism paired lives sweeps model proof known-bugs devnets habits lapses specification routers crash-sweep packages
-  reproducible arm64 service fleet docker kubernetes stacks image installs upgrade manual mutants)
+steps=(worlds determinism paired lives sweeps model proof known-bugs devnets habits lapses specification lodestar routers crash-sweep
+  packages reproducible arm64 service fleet docker kubernetes stacks image installs upgrade manual mutants)
 groups[simulation]='worlds determinism paired lives'
 groups[engines]='service fleet docker kubernetes stacks image'
 
@@ -26,6 +26,7 @@ declare -A inputs=(
   [habits]=$program
   [lapses]=$program
   [specification]="$program testing/tools e2e/clients .ci/specification .ci/requirements.txt"
+  [lodestar]="$program testing/tools e2e/clients e2e/lib .ci/specification .ci/requirements.txt"
   [routers]="$program e2e/network"
   [crash-sweep]="$program_and_tests testing/tools"
   [packages]="$package e2e/packages .github/workflows"
@@ -186,6 +187,16 @@ step_specification() {
   build
   for plan in across-the-forks one-epoch-apart same-epoch payload-lacking; do
     PHALANX=target/debug/phalanx .ci/in-wall-time bash e2e/clients/specification.sh $plan
+  done
+}
+
+# A released beacon node judges the built-in signer, and then Lodestar's own validator clients, from Fulu through Gloas into Heze.
+step_lodestar() {
+  local lodestar script
+  build
+  lodestar=$(e2e/clients/lodestar/install.sh)
+  for script in own-keys.sh lodestar.sh; do
+    LODESTAR=$lodestar BUILT=$PWD/target/debug FORK=gloas@2,heze@4 EPOCHS=7 SLOT=12 .ci/in-wall-time bash e2e/clients/$script
   done
 }
 

@@ -5,10 +5,13 @@
 . "$(dirname "$(realpath "$0")")/../lib/cluster.sh"
 
 prepare_client() { python3 "$e2e/lib/keystores.py" "$dir/cluster/node$1/validator_keys" "$dir/vc-$1"; }
+# From Gloas on, a client has to name the cluster's address.
+pays=0x00000000000000000000000000000000000000dd
+[ -z "$fork" ] || pays=${pays%dd}aa
 start_client() {
   start "vc-$1" "${lodestar[@]}" validator "${params[@]}" --dataDir "$dir/vc-$1" \
     --beaconNodes "http://$(at 30 "$1")" --distributed --doppelgangerProtection false --force \
-    --suggestedFeeRecipient 0x00000000000000000000000000000000000000dd
+    --suggestedFeeRecipient "$pays"
 }
 client_exit() { # NODE VALIDATOR EPOCH
   local share

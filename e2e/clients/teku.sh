@@ -25,8 +25,7 @@ first=24 all=$((24 + ours))
 beacon_witness=$e2e/clients/teku/shared_teku.py
 
 start_beacon_node() {
-  chain_config 0 > "$config"
-  if [ -n "$fork" ]; then echo "${fork_setting^^}: $fork_epoch" >> "$config"; fi
+  { chain_config 0; fork_config; } > "$config"
   start bn "$teku" --network "$config" --data-path "$dir/bn" --log-destination CONSOLE --log-color-enabled=false \
     --p2p-interface 127.0.0.1 --p2p-advertised-ip 127.0.0.1 --p2p-port $((port + 51)) --Xstartup-target-peer-count 0 \
     --ee-endpoint "unsafe-test-stub:blobs=${BLOBS:-0}" --Xkzg-precompute 0 \

@@ -3,7 +3,7 @@
 # says how to prepare_client NODE and start_client NODE, and calls run. See README.md.
 #
 #   PRYSM_BEACON      Prysm's beacon node, in place of Lodestar's
-#   FORK              the fork that the chain passes to, such as gloas@2
+#   FORK              the forks after Fulu, such as gloas@2,heze@3. With it, engine.py stands in for geth
 #   BLOBS             the blobs of one block of the cluster; with FORK, the most of every payload (default: 3; with FORK 1)
 #   PORT              the first of 60 ports that are used (default: 3700)
 #   PHALANX           the program under test (default: target/release/phalanx)
@@ -40,8 +40,7 @@ port=${PORT:-3700}
 at() { echo "127.0.0.1:$((port + $1 + ${2:-0}))"; } # WHAT [NODE]
 beacon=http://$(at 50)
 read -ra extra <<< "${EXTRA:-}"
-fork=${FORK:-} # NAME@EPOCH
-fork_setting=${fork%@*}_FORK_EPOCH fork_epoch=${fork#*@}
+fork=${FORK:-} # NAME@EPOCH,…
 config=$dir/config.yaml
 params=(--preset minimal --network dev --paramsFile "$config" "${extra[@]}")
 beacon_witness=$e2e/lib/witness.py
@@ -89,6 +88,21 @@ sign_exit() { # NODE VALIDATOR EPOCH
 # The client's own exit command, unless it does not suit the nodes.
 client_exit() { sign_exit "$@"; } # NODE VALIDATOR EPOCH
 
+# The lines that FORK adds to the chain's configuration.
+fork_config() {
+  local each
+  for each in ${fork//,/ }; do
+    each=${each^^}
+    echo "${each%@*}_FORK_EPOCH: ${each#*@}"
+  done
+}
+
+start_engine_stand_in() {
+  local python
+  python=$("$root/.ci/specification")
+  start engine "$python" -B "$e2e/lib/engine.py" $((port + 54)) 1337 "${BLOBS:-1}"
+}
+
 start_execution_client() {
   : "${GETH:?set it to the program geth}"
   install_wallet
@@ -103,14 +117,25 @@ start_execution_client() {
 fill_block() { :; } # BLOBS LOCK
 
 start_beacon_node() {
-  start_execution_client
+  local chain=(--genesisStateFile "$dir/genesis.ssz" --jwtSecret "$dir/jwt")
+  if [ -n "$fork" ]; then
+    { chain_config 0; fork_config; } > "$config"
+    chain=(--genesisTime "$genesis" --genesisValidators "$all" --execution.engineApi json-rpc)
+    start_engine_stand_in
+    # Lodestar 2 also packs unaggregated attestations, so its blocks do not show who has aggregated. The witness still does.
+    OTHERS_AGGREGATE=yes
+  else
+    start_execution_client
+    # Lodestar's development network would otherwise fork by itself.
+    echo 'GLOAS_FORK_EPOCH: 18446744073709551615' >> "$config"
+  fi
   # In distributed mode on a plain beacon node a client attests and proposes, but gets no selections, hence aggregates
   # nothing: what is aggregated on chain is the cluster's doing.
   local others=(--distributed)
   [ -z "${OTHERS_AGGREGATE:-}" ] || others=()
   cd "$dir" # it writes its genesis where it stands
-  start bn "${lodestar[@]}" dev "${params[@]}" --dataDir "$dir/bn" --genesisStateFile "$dir/genesis.ssz" \
-    --execution.engineMock false --execution.urls "http://$(at 54)" --jwtSecret "$dir/jwt" \
+  start bn "${lodestar[@]}" dev "${params[@]}" --dataDir "$dir/bn" "${chain[@]}" \
+    --execution.engineMock false --execution.urls "http://$(at 54)" \
     --startValidators "0..$((first - 1))" "${others[@]}" --beaconNodes "$beacon" \
     --rest.address 127.0.0.1 --rest.port $((port + 50)) --rest.namespace all \
     --listenAddress 127.0.0.1 --port $((port + 51)) --discv5 false --mdns false --network.connectToDiscv5Bootnodes false \

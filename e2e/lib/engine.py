@@ -1,7 +1,8 @@
 """An execution client that executes nothing, for beacon nodes without one of their own: engine.py PORT CHAIN_ID BLOBS.
 
 It speaks as much of the Engine API and of eth_* as a beacon node needs to build, publish and show blocks. Every payload is
-valid. Payloads have up to BLOBS blobs of zeros, whose commitments and proofs are the point at infinity.
+valid. Payloads have up to BLOBS blobs of zeros, whose commitments and proofs are the point at infinity. Block hashes are
+real, because beacon nodes verify them from Gloas on. Run it with the Python that .ci/specification prints.
 """
 
 import hashlib
@@ -10,6 +11,11 @@ import json
 import sys
 import threading
 import time
+from typing import Any
+
+import rlp
+from eth_hash.auto import keccak
+from trie import HexaryTrie
 
 BLOB = "0x" + "00" * 131072
 INFINITY = "0xc0" + "00" * 47
@@ -58,7 +64,7 @@ class Chain:
         self.payloads[payload["blockHash"]] = payload
         return valid(payload["blockHash"])
 
-    def forkchoice_updated(self, state, attributes=None):
+    def forkchoice_updated(self, state, attributes=None, *_):
         head = state["headBlockHash"]
         self.head = self.payloads.get(head, self.head)
         payload_id = self.build(head, attributes) if attributes else None
@@ -74,12 +80,12 @@ class Chain:
             "blockNumber": hex(number),
             "timestamp": attributes["timestamp"],
             "withdrawals": attributes["withdrawals"],
-            "blockHash": hashed("payload", parent, attributes),
         }
         if "targetGasLimit" in attributes:
             payload["gasLimit"] = attributes["targetGasLimit"]
         if "slotNumber" in attributes:
             payload |= {"slotNumber": attributes["slotNumber"], "blockAccessList": "0xc0"}
+        payload["blockHash"] = block_hash(payload, attributes["parentBeaconBlockRoot"])
         self.building[payload_id] = payload
         while len(self.building) > KEPT:
             del self.building[next(iter(self.building))]
@@ -114,6 +120,40 @@ class Chain:
         while number.startswith("0x") and payload["blockNumber"] != number and payload is not GENESIS:
             payload = self.payloads.get(payload["parentHash"], GENESIS)
         return header(payload)
+
+
+def from_hex(text: str) -> bytes:
+    return bytes.fromhex(text.removeprefix("0x"))
+
+
+def withdrawals_root(withdrawals: list[dict[str, str]]) -> bytes:
+    trie = HexaryTrie({})
+    for position, each in enumerate(withdrawals):
+        index, validator, amount = (int(each[name], 16) for name in ("index", "validatorIndex", "amount"))
+        trie[rlp.encode(position)] = rlp.encode([index, validator, from_hex(each["address"]), amount])
+    return bytes(trie.root_hash)
+
+
+def block_hash(payload: dict[str, Any], parent_beacon_root: str) -> str:
+    """The hash of the header of a payload without transactions or execution requests."""
+
+    def data(*names: str) -> list[bytes]:
+        return [from_hex(payload[name]) for name in names]
+
+    def numbers(*names: str) -> list[int]:
+        return [int(payload[name], 16) for name in names]
+
+    no_ommers, no_transactions = keccak(rlp.encode([])), HexaryTrie({}).root_hash
+    difficulty, nonce, no_requests = 0, bytes(8), hashlib.sha256().digest()
+    fields = [*data("parentHash"), no_ommers, *data("feeRecipient", "stateRoot"), no_transactions]
+    fields += [*data("receiptsRoot", "logsBloom"), difficulty]
+    fields += numbers("blockNumber", "gasLimit", "gasUsed", "timestamp")
+    fields += [*data("extraData", "prevRandao"), nonce, *numbers("baseFeePerGas")]
+    fields += [withdrawals_root(payload["withdrawals"]), *numbers("blobGasUsed", "excessBlobGas")]
+    fields += [from_hex(parent_beacon_root), no_requests]
+    if "slotNumber" in payload:
+        fields += [keccak(*data("blockAccessList")), *numbers("slotNumber")]
+    return "0x" + bytes(keccak(rlp.encode(fields))).hex()
 
 
 def valid(block):

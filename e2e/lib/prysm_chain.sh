@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# The chain of Prysm's beacon node, for cluster.sh. It begins at Fulu; FORK names the fork after it.
+# The chain of Prysm's beacon node, for cluster.sh. It begins at Fulu; FORK names the forks after it.
 : "${PRYSMCTL:?set it to the program prysmctl, which makes the genesis state}"
 : "${PRYSM:?set it to the program of the Prysm validator client, which runs the other validators}"
 read -ra prysm <<< "$PRYSM"
@@ -7,10 +7,10 @@ OTHERS_AGGREGATE=yes
 
 # No release of geth was tried with a fork after Fulu, so engine.py stands in there.
 start_stand_in() {
-  { chain_config 0; echo "${fork_setting^^}: $fork_epoch"; } > "$config"
+  { chain_config 0; fork_config; } > "$config"
   "$PRYSMCTL" testnet generate-genesis --fork fulu --num-validators "$all" --genesis-time "$genesis" \
     --chain-config-file "$config" --output-ssz "$dir/genesis.ssz" > "$dir/logs/genesis.log" 2>&1
-  start engine python3 "$e2e/lib/engine.py" $((port + 54)) 1337 "${BLOBS:-1}"
+  start_engine_stand_in
 }
 
 start_beacon_node() {
