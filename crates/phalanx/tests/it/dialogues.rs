@@ -118,7 +118,7 @@ fn banners() -> Vec<Banner> {
     fn deactivate(facts: &mut Facts, stage: Stage) {
         (facts.active, facts.stages) = (0, [(stage, None)].into_iter().collect());
     }
-    let changes: [fn(&mut Facts); 20] = [
+    let changes: [fn(&mut Facts); 22] = [
         |_| {},
         |facts| disconnect(facts, 1),
         |facts| disconnect(facts, 2),
@@ -133,6 +133,11 @@ fn banners() -> Vec<Banner> {
         |facts| facts.nodes[1].says_unable = true,
         |facts| (facts.readiness, facts.beacon_nodes[0].1) = (Readiness::BeaconNodeDown, Condition::Down),
         |facts| facts.is_split = true,
+        |facts| facts.forks.unsupported = Some(samples::unsupported_fork(facts.now + 86_400)),
+        |facts| {
+            (facts.forks.unsupported, facts.readiness) =
+                (Some(samples::unsupported_fork(0)), Readiness::ForkUnknown)
+        },
         |facts| facts.epochs_without_finality = 10,
         |facts| facts.free_bytes = Some(1_000_000),
         |facts| facts.slashed = 1,

@@ -214,5 +214,5 @@ const FROZEN: [[&str; 3]; 13] = [
     ["e91ba0ebb82b939c", "5b6706a61eff4f58", "f7d2ecae32d1235b"],
     ["4dd49ac041506916", "380f1f0d4d091f2e", "e67149b6a7701f31"],
     ["607d8c694d568ee9", "0f3ec00cdedc81ca", "f0d4fc7c41443c08"],
-    ["", "", ""],
+    ["de198d5aa3332000", "a444b9b49c9dd7c3", "bbce8145b2d1921d"],
 ];

@@ -64,7 +64,9 @@ fn removed_components_make_room_and_displace_no_failure() {
 fn the_stored_attempts_of_0_7_0_open_whole_except_those_of_the_future() {
     let sample: serde_json::Value = serde_json::from_str(include_str!("attempts-0.7.0.json")).expect("JSON");
     let stored = Vec::<Attempt>::deserialize(&sample).expect("attempts");
-    assert_eq!(serde_json::to_value(&stored).expect("JSON"), sample);
+    // A signer's refusal now names its fork.
+    let written = serde_json::to_string(&stored).expect("JSON").replace(r#"],"gloas"]"#, "]]");
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&written).expect("JSON"), sample);
 
     assert_eq!(failed_slots(&Attempts::restore(stored.clone(), Slot(9))), [1, 2, 3, 4, 5, 6, 7]);
     assert_eq!(failed_slots(&Attempts::restore(stored, Slot(2))), [1, 2]);

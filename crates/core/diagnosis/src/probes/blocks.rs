@@ -177,8 +177,7 @@ mod tests {
         assert_eq!(of_four(80, Some(25), &Protocol::Fast), (Level::Good, text.to_owned()));
         let charon = Protocol::Charon("eve".to_owned());
         let text = "too slow: with Charon's protocol, a locally built block of 2048 KiB takes about 6200 ms of the available 2500 ms \
-            at 25 Mbit/s and a round trip of 80 ms. Upgrade the uplink to 65 Mbit/s, or ask eve to upgrade from Charon or their older \
-            Phalanx release";
+            at 25 Mbit/s and a round trip of 80 ms. Upgrade the uplink to 65 Mbit/s, or ask eve to switch from Charon to Phalanx";
         assert_eq!(of_four(80, Some(25), &charon), (Level::Poor, text.to_owned()));
         assert_eq!([64, 65].map(|mbit| of_four(80, Some(mbit), &charon).0), [Level::Poor, Level::Good]);
     }

@@ -20,7 +20,8 @@ fn a_client_that_signs_something_else_is_refused_and_nothing_leaves() {
     world.nodes[1].client = Client::SignsSomethingElse;
     world.run_until_slot(10);
     assert!(!results(&world, 1).is_empty());
-    assert!(results(&world, 1).iter().all(|result| *result == Err(Reason::NotTheDecidedValue)));
+    let others = results(&world, 1).into_iter().filter(|result| *result != Err(Reason::NotTheDecidedValue));
+    assert_eq!(Vec::from_iter(others), []);
     assert_eq!(world.checks.releases(1), 0);
     world.assert_nothing_missed(0..9);
 }

@@ -44,12 +44,12 @@ fn a_rejection_of_each_first_request_costs_no_vote_and_no_block() {
 fn attesters_that_a_head_has_outdated_wait_for_the_new_ones() {
     let mut world = World::new(Settings { head_ms: Some(1_000), ..Settings::default() });
     world.run_until_slot(8);
-    world.nodes.iter_mut().for_each(|node| node.beacon.delay_ms = 5_000);
+    world.nodes.iter_mut().for_each(|node| node.beacon.delay_ms = 4_000);
     world.run_until(world.at(8, 11_900));
     world.chain.reorganise(Epoch(1), 7);
     world.run_until_slot(12);
     let started = world.when(0, |event| *event == EngineEvent::Started(attesting(9))).expect("it has begun");
-    assert!((world.at(9, 6_000)..world.at(9, 8_000)).contains(&started), "{started:?}");
+    assert!((world.at(9, 5_000)..world.at(9, 6_000)).contains(&started), "{started:?}");
     assert_attests_like_a_solo_validator(&world, 9..10);
 }
 

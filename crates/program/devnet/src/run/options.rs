@@ -467,7 +467,7 @@ mod tests {
         assert!(refused(with(&["2=other", "2=older"])).contains("node 2"));
         with(&["0,1,2,3=other"]).check().expect("all nodes are of another program");
         let switch =
-            |node| Options { switches: vec![(node, Slot(2))], slot_ms: 6000, ..with(&["2=older {run}"]) };
+            |node| Options { switches: vec![(node, Slot(2))], slot_ms: 8000, ..with(&["2=older {run}"]) };
         switch(2).check().expect("node 2 has two programs");
         assert!(refused(switch(1)).contains("no other program"));
         let own = Options { signed_by: SignedBy::Own, ..with(&["1=older {run}", "2=other"]) };

@@ -169,7 +169,7 @@ mod tests {
     fn a_block_after_the_time_of_attestations_is_missed() {
         let spec = ChainConfig::interop(eth::Preset::Minimal, 12_000, 0, 4).spec();
         let mut tally = Tally::default();
-        for (slot, arrived_ms) in [(1, Some(3_900)), (2, Some(4_100)), (3, None)] {
+        for (slot, arrived_ms) in [(1, Some(2_900)), (2, Some(3_100)), (3, None)] {
             let due = vec![due(DutyKind::Proposer, arrived_ms, None)];
             let record = Record {
                 due,

@@ -35,7 +35,8 @@ fn truth() -> Spec {
 
 fn gloas_at(epoch: Epoch) -> Spec {
     let mut spec = truth();
-    spec.forks.last_mut().expect("Gloas").epoch = epoch;
+    let gloas = spec.forks.iter_mut().find(|scheduled| scheduled.fork == eth::Fork::Gloas);
+    gloas.expect("a known fork").epoch = epoch;
     spec
 }
 
