@@ -71,6 +71,8 @@ pub(crate) struct SearchProgress {
     considered_in: Option<Slot>,
     requested_in: Option<Slot>,
     searched: Option<Searched>,
+    /// The block that the cluster's latest decision builds on or votes for.
+    agreed_head: Option<Root>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -82,6 +84,8 @@ struct Searched {
     until: Slot,
     /// The slot of the latest request that found the beacon node's head up to date.
     current_in: Option<Slot>,
+    /// The slot of this request, if empty slots can explain an older head. The search has then still read an epoch's worth of duties.
+    plausible_in: Option<Slot>,
 }
 
 impl SearchProgress {
@@ -135,7 +139,11 @@ impl SearchProgress {
 
         let previous_slot = Slot(requested_in.0.saturating_sub(1));
         let was_current_in = self.searched.and_then(|searched| searched.current_in);
+        let is_plausible = spec.epoch_of(result.head_slot) >= spec.epoch_of(requested_in)
+            || was_current_in
+                .is_some_and(|slot| requested_in.0 <= slot.0.saturating_add(spec.slots_per_epoch));
         self.searched = Some(Searched {
+            plausible_in: is_plausible.then_some(requested_in),
             since: result.since,
             head: result.head,
             head_slot: result.head_slot,
@@ -144,9 +152,16 @@ impl SearchProgress {
         });
     }
 
-    /// Whether all but the latest blocks have been searched.
+    pub(crate) fn note_agreed_head(&mut self, head: Root) {
+        self.agreed_head = Some(head);
+    }
+
+    /// Whether all but the latest blocks have been searched. An older head counts if the cluster has agreed on it: a threshold of nodes
+    /// then sign only if all their beacon nodes show the same empty slots.
     pub(crate) fn is_current(&self, slot: Slot) -> bool {
-        let current_in = self.searched.and_then(|searched| searched.current_in);
+        let Some(searched) = self.searched else { return false };
+        let confirmed_in = searched.plausible_in.filter(|_| self.agreed_head == Some(searched.head));
+        let current_in = searched.current_in.max(confirmed_in);
         current_in.is_some_and(|current_in| slot.0 <= current_in.0.saturating_add(LAG_SLOTS))
     }
 

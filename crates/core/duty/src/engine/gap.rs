@@ -24,6 +24,11 @@ impl Engine {
     pub(super) fn wait_for_gap_check(&mut self, duty: Duty) -> Option<GapWait> {
         let (slot, epoch) = (self.slot_at(self.now), self.current_epoch());
         let gap = self.gap.as_mut()?;
+        let decided = self.duties.agreement(&duty).and_then(|agreement| agreement.decision());
+        if let Some(head) = decided.and_then(|content| content.basis()) {
+            self.search.note_agreed_head(head);
+        }
+
         let wait = gap.wait(self.window.spec().epoch_of(duty.slot), epoch, self.search.is_current(slot));
         let Some(wait) = wait else {
             self.own_messages.note_released(duty);

@@ -114,6 +114,34 @@ fn a_beacon_node_that_serves_no_blocks_or_only_old_ones_delays_signing_by_two_ep
 }
 
 #[test]
+fn empty_slots_cost_no_duty_if_the_cluster_agrees_on_the_searched_head() {
+    // The search is up to date in slot 83, or only begins later.
+    for (was_current, head, slot, is_agreed, is_due) in [
+        (true, 82, 90, true, true),
+        (true, 82, 90, false, false),
+        (true, 82, 95, true, false),
+        (false, 80, 86, true, true),
+        (false, 80, 86, false, false),
+        (false, 79, 86, true, false),
+    ] {
+        let (mut node, _) = returning(None);
+        node.resolve(11);
+        if was_current {
+            follow(&mut node, 83, |node| searched(node, head, None));
+        } else {
+            node.step(Input::BlocksSearched(None));
+        }
+
+        let voted = crate::node::data(&node.vote(slot, 0)).beacon_block_root;
+        let root = if is_agreed { voted } else { Root([9; 32]) };
+        let result =
+            SearchResult { since: Slot(72), head: root, head_slot: Slot(head), attestations: Vec::new() };
+        follow(&mut node, slot, |_| Input::BlocksSearched(Some(result.clone())));
+        assert_eq!(is_permitted(&mut node, slot), is_due, "head {head} in slot {slot}, agreed: {is_agreed}");
+    }
+}
+
+#[test]
 fn the_wait_for_the_search_does_not_run_out_during_an_outage() {
     let (mut node, _) = returning(None);
     for slot in [82, 130] {
