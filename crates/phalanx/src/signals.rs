@@ -2,8 +2,8 @@
 
 #![allow(unsafe_code, reason = "signal dispositions are set through the C library")]
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -13,6 +13,9 @@ use tokio_util::sync::CancellationToken;
 /// Whether the process should stop when its terminal closes. True if it was started at a terminal, and not with `nohup`.
 static ENDS_WITH_TERMINAL: AtomicBool = AtomicBool::new(false);
 
+/// Set by the signal handler itself, so that no signal is lost between two runtimes.
+static IS_STOP_REQUESTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+
 pub(crate) struct StopSignals {
     interrupt: Signal,
     terminate: Signal,
@@ -21,6 +24,7 @@ pub(crate) struct StopSignals {
 impl StopSignals {
     /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub(crate) fn listen() -> anyhow::Result<StopSignals> {
+        stop_flag()?;
         let listen = |kind| signal(kind).context("cannot install signal handlers");
         Ok(StopSignals {
             interrupt: listen(SignalKind::interrupt())?,
@@ -48,16 +52,11 @@ impl StopSignals {
 
 /// Returns a flag that is set by the first shutdown signal, for blocking code that cannot await one.
 pub(crate) fn stop_flag() -> anyhow::Result<Arc<AtomicBool>> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.context("cannot start the async runtime")?;
-    let mut ending = runtime.block_on(async { StopSignals::listen() })?;
-    let mark = Arc::new(AtomicBool::new(false));
-    let marked = Arc::clone(&mark);
-    std::thread::spawn(move || {
-        runtime.block_on(ending.next());
-        marked.store(true, Ordering::Relaxed);
-    });
-    Ok(mark)
+    for signal in [libc::SIGINT, libc::SIGTERM] {
+        signal_hook::flag::register(signal, Arc::clone(&IS_STOP_REQUESTED))
+            .context("cannot install signal handlers")?;
+    }
+    Ok(Arc::clone(&IS_STOP_REQUESTED))
 }
 
 /// Makes this process survive SIGHUP, which log rotation tools send. The logger reopens its file by itself.
@@ -93,11 +92,24 @@ pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Call this just before Phalanx restarts itself with `exec`. It sets SIGHUP to ignored, because `exec` removes this process's signal
-/// handler, and a SIGHUP would then kill the restarted program.
+pub(crate) fn is_stop_requested() -> bool {
+    IS_STOP_REQUESTED.load(Ordering::SeqCst)
+}
+
+/// Call this just before Phalanx restarts itself with `exec`. Ends the process instead if it has been told to stop, and lets a later stop
+/// signal end it at once.
 ///
-/// Does nothing if this process was started from a terminal without `nohup`, because closing the terminal should then stop it.
+/// `exec` also removes the handler of SIGHUP, which would then kill the restarted program. So SIGHUP is ignored, unless this process was
+/// started from a terminal without `nohup`.
 pub(crate) fn hand_on() {
+    for signal in [libc::SIGINT, libc::SIGTERM] {
+        // SAFETY: no handler is installed, and the call touches no memory.
+        unsafe { libc::signal(signal, libc::SIG_DFL) };
+    }
+    if is_stop_requested() {
+        std::process::exit(0);
+    }
+
     if !ENDS_WITH_TERMINAL.load(Ordering::Relaxed) {
         node::process::ignore_hangups();
     }
@@ -105,4 +117,37 @@ pub(crate) fn hand_on() {
 
 fn has_terminal() -> bool {
     std::fs::File::open("/dev/tty").is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const IN_CHILD: &str = "_PHALANX_TEST_RESTART";
+
+    #[test]
+    fn a_process_that_was_told_to_stop_ends_instead_of_restarting() {
+        if std::env::var_os(IN_CHILD).is_some() {
+            // The runtime that listened is gone by the time of the restart.
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+            drop(runtime.block_on(async { StopSignals::listen() }).expect("handlers"));
+            drop(runtime);
+
+            signal_hook::low_level::raise(libc::SIGTERM).expect("raised");
+            hand_on();
+            panic!("the process would restart");
+        }
+
+        let child = std::process::Command::new(std::env::current_exe().expect("the test program"))
+            .arg("a_process_that_was_told_to_stop_ends_instead_of_restarting")
+            .env(IN_CHILD, "1")
+            .output()
+            .expect("it runs");
+        let printed = String::from_utf8_lossy(&child.stdout);
+        assert!(
+            child.status.success() && printed.contains("running 1 test") && !printed.contains("test result"),
+            "{printed}"
+        );
+    }
 }

@@ -6,7 +6,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -54,12 +53,11 @@ pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<Exi
         // Not earlier: a second process with mistaken flags must not speak for the node that runs.
         node::run(config, confined, shutdown, Box::new(|| settings.save())).await.map_err(anyhow::Error::from)
     });
-    let stopped = signals::stop_flag()?;
     runtime.shutdown_timeout(Duration::from_secs(2));
     if let Err(error) = &ended
         && let Some(node::Error::RestartNeeded { reason }) = error.downcast_ref()
     {
-        if stopped.load(Ordering::Relaxed) {
+        if signals::is_stop_requested() {
             return Ok(ExitCode::SUCCESS);
         }
         match reason {

@@ -323,6 +323,15 @@ pub fn give_to_owner_of_parent(path: &Path) {
     }
 }
 
+/// Pads a text with blank lines to `length`. Otherwise a kill between an overwrite and the truncation would leave the end of the old text.
+fn padded(bytes: &[u8], length: usize) -> Vec<u8> {
+    let mut padded = bytes.to_vec();
+    if str::from_utf8(bytes).is_ok() {
+        padded.resize(length.max(bytes.len()), b'\n');
+    }
+    padded
+}
+
 /// Overwrites a file in place after a rename has failed. Does so only if the file is a mount point or its directory is read-only.
 /// Otherwise, returns the rename's error, `cause`. The file keeps its permissions.
 pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> Result<(), Error> {
@@ -338,7 +347,7 @@ pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> 
         // Truncate only after the write, so that the file is never empty and keeps its disk blocks. If the write fails, the previous
         // content can then be put back even on a full disk.
         let put = |bytes: &[u8]| {
-            file.write_all_at(bytes, 0)?;
+            file.write_all_at(&padded(bytes, previous.len()), 0)?;
             file.set_len(bytes.len() as u64)?;
             file.sync_all()
         };
@@ -349,4 +358,22 @@ pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> 
         result
     };
     overwrite().map_err(|cause| write_error(path, cause))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_config_file_is_whole_between_its_overwrite_and_its_truncation() {
+        let (old, new) = ("nickname = \"anna\" # migrated: 0123abcd\n", "nickname = \"anna\"\n");
+        let between = String::from_utf8(padded(new.as_bytes(), old.len())).expect("text");
+        assert_eq!((between.len(), between.trim_end()), (old.len(), new.trim_end()));
+
+        let place = tempfile::tempdir().expect("a directory");
+        let path = place.path().join("phalanx.toml");
+        fs::write(&path, old).expect("written");
+        overwrite_instead(&path, new.as_bytes(), io::ErrorKind::ResourceBusy.into()).expect("written");
+        assert_eq!(fs::read_to_string(&path).expect("read"), new);
+    }
 }
