@@ -293,7 +293,7 @@ fn parse_yaml(path: &Path, text: &str) -> anyhow::Result<Vec<Entry>> {
             Event::SequenceStart(..) if key.is_some() && list.is_none() => list = Some(Vec::new()),
             Event::SequenceEnd => {
                 let (key, items) = key.take().zip(list.take()).with_context(flat)?;
-                settings.push(Entry { name: flag_name(&key), items });
+                settings.push(Entry::of_list(flag_name(&key), items));
             }
             Event::MappingStart(..) | Event::SequenceStart(..) | Event::Alias(_) => bail!(flat()),
             // An empty file, or one with comments only.
@@ -321,6 +321,18 @@ mod tests {
             format!("{name}={}", joined(&origin, &name, items, &mut Vec::new()))
         });
         Ok(Vec::from_iter(shown).join(" "))
+    }
+
+    #[test]
+    fn an_item_of_a_list_of_graffiti_is_never_split() {
+        for (name, text, expected) in [
+            ("a.toml", r#"graffiti = ["Acme, Inc.", 'a\,b']"#, r"Acme\, Inc.,a\,b"),
+            ("a.toml", r#"graffiti = ["Acme, Inc."]"#, r"Acme\, Inc."),
+            ("a.yaml", "graffiti: ['Acme, Inc.', bolt]", r"Acme\, Inc.,bolt"),
+            ("a.toml", r#"graffiti = "acme,bolt""#, "acme,bolt"),
+        ] {
+            assert_eq!(settings(name, text), Ok(format!("graffiti={expected}")));
+        }
     }
 
     #[test]

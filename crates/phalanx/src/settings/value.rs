@@ -95,6 +95,13 @@ impl Settings {
             self.warnings.push(format!("{setting} is ignored: {} does not exist", setting.value.display()));
             return Ok(());
         }
+        if setting.name == "graffiti"
+            && let Some(why) = setting.value.to_str().and_then(node::graffiti_ambiguity)
+        {
+            self.report_mistake(&setting.origin, format!("{setting} is ignored: {why}"));
+            return Ok(());
+        }
+
         let is_excused =
             setting.name == EXECUTION_NODE || self.can_skip_value(&setting.name, &setting.origin);
         let mut value = parsed(&flag, &setting.value);

@@ -93,6 +93,43 @@ fn parse(text: &str) -> Result<Entries, Error> {
     Ok(entries)
 }
 
+/// Returns why the setting could give a validator a text that was meant for another. Such a setting is ignored, and does not stop the node.
+pub fn graffiti_ambiguity(text: &str) -> Option<String> {
+    let text = text.replace(r"\,", "");
+    let entries: Vec<&str> = text.split(',').collect();
+    fn name_of(entry: &str) -> Option<&str> {
+        entry.split_once('=').map(|(name, _)| name.trim())
+    }
+    let is_key = |name: &str| name.parse::<PublicKeyBytes>().is_ok();
+
+    let mut names = entries.iter().filter_map(|entry| name_of(entry));
+    if let Some(name) = names.find(|name| !is_key(name) && resembles_validator(name)) {
+        return Some(format!(
+            "\"{}\" is not a validator's public key. Write the whole key before the =",
+            shown(name)
+        ));
+    }
+
+    // In `0xKEY=Acme, Inc.`, the last word would become the text of all other validators.
+    let has_key = |entry: &str| name_of(entry).is_some_and(is_key);
+    let is_cut =
+        entries.array_windows().any(|[one, next]| has_key(one) && !has_key(next) && next.starts_with(' '));
+    is_cut.then(|| {
+        r"a comma may be part of a validator's text. Write \, if so, and otherwise no space after it"
+            .to_owned()
+    })
+}
+
+/// Whether `name` looks like a validator's index, or like a public key that is shortened or mistyped.
+fn resembles_validator(name: &str) -> bool {
+    let is_made_of = |text: &str, radix| {
+        !text.is_empty()
+            && text.chars().all(|letter| letter.is_digit(radix) || (radix == 16 && "….".contains(letter)))
+    };
+    let has_prefix = name.starts_with("0x") || name.starts_with("0X");
+    is_made_of(name.trim_start_matches('#'), 10) || has_prefix || (name.len() >= 16 && is_made_of(name, 16))
+}
+
 fn invalid(why: String) -> Error {
     Error::Setting { flag: "--graffiti", why: why.into() }
 }
@@ -190,10 +227,32 @@ mod tests {
         assert_eq!(texts(Some(&format!("pool,{last}=cork")), &lock), ["pool", "pool", "cork"]);
         assert_eq!(texts(Some("1+1=2"), &lock), ["1+1=2"; 3]);
 
+        assert_eq!(texts(Some(&format!(r"{last}=Acme\, Inc.,pool")), &lock), ["pool", "pool", "Acme, Inc."]);
+
         for wrong in
             [format!("{last}=a,{last}=b"), format!("a,b,{last}=c"), format!("{last}={}", "x".repeat(33))]
         {
             assert!(check(&wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_text_that_could_reach_another_validator_is_ambiguous() {
+        let key = PublicKeyBytes([7; 48]);
+        for text in
+            [&format!("{key}=Acme, Inc."), "8=Bolt,7=Acme", "#8 = Bolt", "0xa1b2c3=acme", "pool,0xa1b2…=acme"]
+        {
+            assert!(graffiti_ambiguity(text).is_some(), "{text}");
+        }
+        for text in [
+            &format!(r"{key}=Acme\, Inc.,pool"),
+            &format!("pool, {key}=a, {key}=b"),
+            "1+1=2",
+            "2027",
+            "0xbeef",
+            "a, b",
+        ] {
+            assert_eq!(graffiti_ambiguity(text), None, "{text}");
         }
     }
 }

@@ -25,6 +25,14 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// Creates the entry for a list. The commas in each graffiti are escaped, so that it is not split once the items are joined.
+    pub fn of_list(name: String, mut items: Vec<String>) -> Entry {
+        if name.ends_with("graffiti") {
+            items.iter_mut().for_each(|item| *item = item.replace(r"\,", ",").replace(',', r"\,"));
+        }
+        Entry { name, items }
+    }
+
     /// Returns the value as a flag takes it, with commas between the items.
     pub fn value(&self) -> String {
         self.items.join(",")
@@ -69,14 +77,17 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
     let mut entries = Vec::new();
     for (key, value) in table {
         let (offset, name) = (key.span().start, flag_name(key.get_ref()));
-        let items: Option<Vec<String>> = match value {
-            Value::Array(items) => items.into_iter().map(scalar).collect(),
-            value => scalar(value).map(|item| vec![item]),
+        let entry = match value {
+            Value::Array(items) => items
+                .into_iter()
+                .map(scalar)
+                .collect::<Option<_>>()
+                .map(|items| Entry::of_list(name.clone(), items)),
+            value => scalar(value).map(|item| Entry { name: name.clone(), items: vec![item] }),
         };
-        let Some(items) = items else {
-            return Err(error_at(offset, format!("{name} must be a value or a list of values")));
-        };
-        entries.push(Entry { name, items });
+        entries.push(
+            entry.ok_or_else(|| error_at(offset, format!("{name} must be a value or a list of values")))?,
+        );
     }
     Ok(entries)
 }

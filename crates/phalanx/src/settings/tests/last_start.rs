@@ -113,6 +113,18 @@ fn a_plain_start_reuses_all_but_what_turns_a_protection_off() {
 }
 
 #[test]
+fn an_ambiguous_graffiti_is_a_mistake_that_does_not_stop_the_node() {
+    let node = Node::with(&[(names::CONFIGURATION, r#"graffiti = ["8=Bolt", "7=Acme"]"#)]);
+    let settings = node.up(&[A]);
+    assert_eq!(settings.text("graffiti"), None);
+    assert!(
+        settings.mistakes[0].contains("\"8\" is not a validator's public key"),
+        "{:?}",
+        settings.mistakes
+    );
+}
+
+#[test]
 fn an_emptied_flag_leaves_no_trace() {
     let node = Node::with(&[(names::LAST_START, "beacon-node-endpoints = \"http://a\"\nnickname = \"\"")]);
     assert_eq!(node.resolve("config check", &[]).warnings, [""; 0]);
