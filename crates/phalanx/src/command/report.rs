@@ -47,7 +47,10 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
 
     // A table has no place for this.
     if arguments.csv.is_some() || arguments.json {
-        missing_parts(&report).iter().for_each(|part| terminal::warning(part));
+        missing_parts(&report)
+            .iter()
+            .chain(&unknown_amounts(&report))
+            .for_each(|part| terminal::warning(part));
     }
     if arguments.json {
         json::set_result(Dated { from: first.to_string(), to: last.to_string(), report });
@@ -372,6 +375,35 @@ fn missing_parts(report: &Report) -> Vec<String> {
         format!("The report omits {} of the history file.", count(report.damaged_rows, "damaged row"))
     });
     late.into_iter().chain(gaps).chain(damaged).collect()
+}
+
+/// Says which amounts the totals leave out or only estimate. The text report shows these beside each block.
+fn unknown_amounts(report: &Report) -> Vec<String> {
+    let proposed = || report.proposals.iter().filter(|proposal| !proposal.is_missed);
+    let checked: BTreeSet<u64> = report.fees.iter().map(|fee| fee.slot).collect();
+    let is_unchecked_promise = |fee: &&Fee| fee.outcome == FeeOutcome::Unknown && fee.promised_gwei > Some(0);
+
+    let counts = [
+        (
+            proposed().filter(|it| it.consensus_gwei.is_none()).count(),
+            "leave out the unknown consensus reward of",
+        ),
+        (
+            proposed().filter(|it| it.execution_gwei.is_none()).count(),
+            "leave out the unknown execution reward of",
+        ),
+        (
+            proposed().filter(|it| it.execution_gwei == Some(0) && !checked.contains(&it.slot)).count(),
+            "have no execution reward, which has not been checked, for",
+        ),
+        (
+            report.fees.iter().filter(is_unchecked_promise).count(),
+            "can only estimate a builder's promised payment, which could not be checked, for",
+        ),
+    ];
+    let warning =
+        |(blocks, what)| format!("The totals {what} {}. See --csv proposals.", count(blocks, "block"));
+    counts.into_iter().filter(|(blocks, _)| *blocks > 0).map(warning).collect()
 }
 
 /// Formats a table of lost rewards, largest first. Each row groups the duties that failed for the same reason, with the same operators

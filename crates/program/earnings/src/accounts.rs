@@ -23,7 +23,7 @@ use super::shared_losses::{SOURCE_SLOTS, own_loss};
 const KEPT_LOSSES: [(PaidDuty, usize); 2] = [(PaidDuty::Attestation, 5), (PaidDuty::SyncMessage, 2)];
 
 /// The largest plausible payload value in Gwei (100,000 ETH). Larger reported values are ignored.
-const LARGEST_PAYLOAD: u64 = 100_000_000_000_000;
+pub(crate) const LARGEST_PAYLOAD: u64 = 100_000_000_000_000;
 
 /// The rewards that the chain paid in one epoch, as far as beacon nodes have reported them. They match the balance changes during the
 /// epoch: its blocks pay their proposers and the sync committee, and the transition at its end pays for the previous epoch's attestations.

@@ -4,6 +4,7 @@
 //! The database stores the reported value and the check's result separately, and they are joined when read. So they can be stored in any
 //! order, and a reorg can replace either.
 
+use crate::accounts::LARGEST_PAYLOAD;
 use crate::causes::{FEES_DIVERTED, FEES_MISSING, FEES_UNDERPAID};
 use crate::fees::{Fee, FeeOutcome};
 use crate::figures::{Loss, PaidDuty, Proposal, Totals};
@@ -24,6 +25,15 @@ impl Block {
         let Some(fee) = &self.fee else { return forecast };
 
         let (gwei, is_verified) = match (fee.outcome, fee.paid_gwei) {
+            // The prediction has only the part that the chain enforces.
+            (FeeOutcome::Unknown, _) if let Some(promised @ 1..) = fee.promised_gwei => {
+                return Proposal {
+                    execution_gwei: unchecked_promise_gwei(fee, promised).map(amount),
+                    is_execution_estimated: true,
+                    is_execution_verified: false,
+                    ..forecast
+                };
+            }
             (FeeOutcome::Unknown, _) | (FeeOutcome::Paid, None) => return forecast,
             // A transaction that offers a payment may have failed.
             (_, Some(gwei)) => (gwei, gwei == 0 || fee.evidence != FeeEvidence::Transfer),
@@ -88,6 +98,14 @@ impl Block {
             ..fees_of(&checked, checked.execution_gwei.unwrap_or(0))
         });
     }
+}
+
+/// Estimates the payment of a bid whose promise could not be checked. Anybody can promise any sum, so only a trusted builder's plausible
+/// promise counts. Returns `None` if that leaves nothing to go by.
+fn unchecked_promise_gwei(fee: &Fee, promised: u64) -> Option<u64> {
+    let is_credible = fee.trusted_gwei > Some(0) && promised <= LARGEST_PAYLOAD;
+    let gwei = fee.bid_gwei.unwrap_or(0).saturating_add(if is_credible { promised } else { 0 });
+    (gwei > 0).then_some(gwei)
 }
 
 /// Returns a `Totals` that is zero except for an execution reward of `gwei`. The field depends on how certain the proposal's reward is:

@@ -266,11 +266,15 @@ fn a_verified_payment_is_the_income_and_a_shortfall_is_a_loss() {
         promise_paid_gwei: Some(8),
         ..fee(Underpaid, Some(8), Balance)
     };
+    let bid = Fee { bid_gwei: Some(3), promised_gwei: Some(900), ..fee(Unknown, Some(3), Bid) };
+    let unchecked_promise = |trusted| Fee { trusted_gwei: Some(trusted), ..bid.clone() };
     for (fee, verified, estimated, lost) in [
         (fee(Paid, Some(90), Receipt), 90, 0, None),
         (fee(Paid, Some(90), Transfer), 0, 90, None),
         (fee(Paid, None, FeeEvidence::None), 0, 70, None),
         (fee(Unknown, Some(3), Bid), 0, 70, None),
+        (unchecked_promise(100), 0, 903, None),
+        (unchecked_promise(0), 0, 3, None),
         (fee(Diverted, Some(0), Balance), 0, 0, Some(70)),
         (fee(Missing, None, FeeEvidence::None), 0, 0, Some(70)),
         (broken_promise(0), 8, 0, Some(0)),
