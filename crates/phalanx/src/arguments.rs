@@ -369,7 +369,7 @@ pub(crate) struct Run {
     #[arg(long, env = "PHALANX_BUILDER_BOOST_FACTOR", value_name = "PERCENT")]
     pub(crate) builder_boost_factor: Option<u64>,
     /// Builders to request bids from after the Gloas fork, in addition to those from `phalanx suggest builders`. A threshold of operators
-    /// must list the same builder. Use `http://127.0.0.1:18550#HOST` to reach the MEV relay HOST through MEV-Boost or Commit-Boost
+    /// must list the same builder. Use `http://127.0.0.1:18550#HOST` to reach the MEV relay HOST through MEV-Boost
     #[arg(long, env = "PHALANX_BUILDER_URLS", value_name = "URL", value_delimiter = ',')]
     pub(crate) builder_urls: Vec<Secret<Url>>,
     /// Minimum builder bid after the Gloas fork, in Gwei. Also applies to blocks chosen by other nodes

@@ -70,7 +70,7 @@ pub use file::ClusterFile;
 pub use k1::{NodeKey, NodePublicKey};
 pub use keys::{GroupKey, ShareKey};
 pub use lock::{BatchContext, CHECKS, Check, Lock, Validator, ValidatorKeys};
-pub use network::Network;
+pub use network::{Network, gas_limit_schedule};
 pub use operator::Operator;
 pub use operator_name::OperatorName;
 pub use roster::Roster;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use eth::{Epoch, Fork, Genesis, KnownChain, Preset, Root, ScheduledFork, Spec, Version};
+use eth::{Epoch, Fork, GasLimitSchedule, Genesis, KnownChain, Preset, Root, ScheduledFork, Spec, Version};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
@@ -80,6 +80,24 @@ const PAST_FORKS: [(&str, &[(u32, u64)]); 3] = [
         ],
     ),
 ];
+
+/// The gas limit that each network recommends from Gloas on, from `GAS_LIMIT_SCHEDULE` in its `config.yaml`.
+const GLOAS_GAS_LIMITS: [(&str, u64); 3] =
+    [("mainnet", 200_000_000), ("sepolia", 200_000_000), ("hoodi", 200_000_000)];
+
+/// Returns the gas limit schedule in `spec`, or else the built-in one of a public network. Nimbus reports no schedule.
+pub fn gas_limit_schedule(spec: &Spec) -> GasLimitSchedule {
+    if !spec.gas_limit_schedule.0.is_empty() {
+        return spec.gas_limit_schedule.clone();
+    }
+
+    let is_this_chain = |name: &str| {
+        let root = Network::from_name(name).and_then(|network| network.genesis_validators_root());
+        root == Some(spec.genesis.genesis_validators_root)
+    };
+    let limit = GLOAS_GAS_LIMITS.into_iter().find(|(name, _)| is_this_chain(name)).map(|(_, limit)| limit);
+    GasLimitSchedule(spec.fork_epoch(Fork::Gloas).zip(limit).into_iter().collect())
+}
 
 const fn root(hex: &str) -> Root {
     match const_hex::const_decode_to_array(hex.as_bytes()) {

@@ -98,6 +98,8 @@ pub enum Miss {
     /// The block was published late, this many milliseconds into its slot.
     Late(i64),
     TooFewNodes,
+    /// Too few nodes were online, because these operators were away.
+    NodesAway(String),
     /// This node has no record of working on the duty, for example because it was not running. It learnt of the miss only later, from the
     /// validator's on-chain rewards.
     Unseen,

@@ -43,6 +43,12 @@ pub struct BlockSteps {
     pub reason: Option<String>,
     /// True if this node did not see the block published, or knows that it is missing from the chain.
     pub is_lost: bool,
+    /// Whether the signed block was a builder's, which only an MEV relay could publish.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub needs_relay: bool,
+    /// The other operators who did not respond or could not sign during the slot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub away: Option<String>,
 }
 
 impl BlockSteps {
@@ -73,7 +79,14 @@ impl BlockSteps {
             signers: steps.signers.iter().filter_map(|peer| name(PeerIndex(*peer))).collect(),
             reason: steps.missed.first().map(|reason| reason.code().to_owned()),
             is_lost: steps.succeeded() == 0,
+            needs_relay: steps.needs_relay,
+            away: steps.away.clone(),
         }
+    }
+
+    /// Whether a builder's block was handed over in the normal way, so that only its relay can have lost it.
+    pub fn is_left_to_relay(&self) -> bool {
+        self.needs_relay && self.published_ms.is_some()
     }
 
     /// Describes in full sentences when the block was requested, built, agreed, signed and published. Adds the reason if the block was
@@ -99,6 +112,12 @@ impl BlockSteps {
         }
         if !self.signers.is_empty() {
             text.push_str(&format!(" It was signed by {}.", listed(self.signers.iter().cloned())));
+        }
+        if self.needs_relay {
+            text.push_str(" It was a builder's block, which only the MEV relay could publish.");
+        }
+        if let Some(away) = &self.away {
+            text.push_str(&format!(" At that time, {away} did not respond or could not sign."));
         }
         if let Some(reason) = self.reason.as_deref().and_then(Reason::with_code) {
             text.push_str(&format!(" {}", reason.text()));

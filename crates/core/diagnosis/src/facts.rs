@@ -390,4 +390,6 @@ pub struct Tally {
     pub is_in_outage: bool,
     /// Whether the duty was a builder's block that only an MEV relay could publish.
     pub needs_relay: bool,
+    /// The other operators who did not respond or could not sign during a block's slot.
+    pub away: Option<String>,
 }

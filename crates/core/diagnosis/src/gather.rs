@@ -423,6 +423,7 @@ fn tallies(history: &History, kind: DutyKind, now: Slot, is_in_outage: impl Fn(S
         is_signed: steps.complete.is_some(),
         is_in_outage: is_in_outage(duty.slot),
         needs_relay: steps.needs_relay,
+        away: steps.away.clone(),
     };
     ended.map(tally).collect()
 }

@@ -137,6 +137,8 @@ pub struct Steps {
     /// True if this node could not see the duty's outcome, because its beacon nodes were failing or it was cut off from its peers. The
     /// peers may have completed the duty without it.
     pub is_unobserved: bool,
+    /// The other operators who did not respond or could not sign during the slot. Only recorded for blocks.
+    pub away: Option<String>,
 }
 
 /// The timing and result of requesting a block proposal from one beacon node. Times are in milliseconds from the start of the slot.

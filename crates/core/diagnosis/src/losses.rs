@@ -160,8 +160,10 @@ pub fn is_missed(tally: &Tally) -> bool {
 /// Returns `None` if the cause is not known yet. The duty engine reports its reason only once the duty has expired.
 pub fn cause(tally: &Tally, kind: DutyKind) -> Option<String> {
     match tally.reason {
-        _ if tally.is_in_outage => Some(TOO_FEW_NODES.to_owned()),
-        _ if is_lost_at_relay(tally) => Some(of_miss(&Miss::AtRelay, kind).sentences()),
+        _ if tally.is_in_outage => {
+            Some(tally.away.as_deref().map_or(TOO_FEW_NODES.to_owned(), without_operators))
+        }
+        _ if is_lost_at_relay(tally) => Some(lost_at_relay()),
         Some(reason) => Some(reason.text_for(kind).to_owned()),
         None if tally.is_left_out => Some(of_miss(&Miss::LeftOut, kind).sentences()),
         None => None,
@@ -204,11 +206,23 @@ pub(crate) fn of_miss(miss: &Miss, kind: DutyKind) -> Advice {
             "too few nodes were online",
             "ask the other operators why their nodes were offline at that time",
         ),
+        Miss::NodesAway(names) => {
+            Advice::new(without_operators(names), "ask them why their nodes were offline at that time")
+        }
         Miss::Unseen => Advice::new(
             "this node never saw the duty: either it was not running, or its beacon node did not report the proposer",
             "compare with the other operators' `phalanx report`",
         ),
     }
+}
+
+fn without_operators(names: &str) -> String {
+    format!("Too few nodes were online: {names} did not respond or could not sign.")
+}
+
+/// Says that a builder's block was lost at the relay, and what to do.
+pub fn lost_at_relay() -> String {
+    of_miss(&Miss::AtRelay, DutyKind::Proposer).sentences()
 }
 
 fn of_reason(reason: Reason, kind: DutyKind) -> Advice {

@@ -13,6 +13,7 @@ use crate::losses::{is_consequence, is_missed};
 use crate::nodes::Nodes;
 use crate::observations::Observations;
 use crate::status::NodeState;
+use crate::words::listed;
 
 /// The lower bound on the threshold above which building a block counts as slow, in milliseconds.
 ///
@@ -46,6 +47,7 @@ pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: 
     review.note_outage();
     review.note_unobserved_duties();
     review.note_missed_attestation();
+    review.note_who_is_away();
     review.assess_components();
     review.assess_cluster();
     review.follow_accounts();
@@ -71,6 +73,23 @@ impl Review<'_> {
             able < needed && able + starting >= needed && !self.facts.may_peers_be_checking;
         if is_connected && (!has_quorum || waits_for_starting_nodes) {
             self.observed.outages.include(self.spec.slot_at_ns(self.now.0));
+        }
+    }
+
+    /// Records who has been away in this slot, if it has a block. A short outage ends before it gets a finding that would name them.
+    fn note_who_is_away(&mut self) {
+        let slot = self.spec.slot_at_ns(self.now.0);
+        let start_ns = self.spec.slot_start_ns(slot);
+        let is_away = |(peer, position): &(u8, usize)| {
+            let since = self.observed.liveness.responsive_since(PeerIndex(*peer), self.now);
+            *position != self.facts.me
+                && (!self.is_able(*position) || since.is_none_or(|since| since.0 > start_ns))
+        };
+        let away = (0..=u8::MAX).zip(0..self.facts.nodes.len()).filter(is_away);
+        let names = listed(away.map(|(_, position)| self.facts.nodes[position].operator.clone()));
+
+        if let Some(steps) = self.observed.history.duties.get_mut(&Duty::new(slot, DutyKind::Proposer)) {
+            steps.away = Some(names).filter(|names| !names.is_empty());
         }
     }
 
@@ -278,7 +297,9 @@ impl Review<'_> {
 
         // In an outage, the step at which the block has stopped is not the cause.
         let is_in_outage = self.observed.outages.covers(block.slot, self.spec);
-        let miss = block.miss.map(|miss| if is_in_outage { Miss::TooFewNodes } else { miss });
+        let steps = self.observed.history.duties.get(&Duty::new(block.slot, DutyKind::Proposer));
+        let outage = steps.and_then(|steps| steps.away.clone()).map_or(Miss::TooFewNodes, Miss::NodesAway);
+        let miss = block.miss.map(|miss| if is_in_outage { outage } else { miss });
         attempts.note(Component::Cluster, BLOCK, block.slot, miss.map(Fault::Missed));
     }
 

@@ -232,6 +232,26 @@ impl Problem {
         retry::with_retry_after(own, self.retry_after(), left)
     }
 
+    /// Whether the item at `index` of a submitted list may not have been accepted.
+    pub fn concerns(&self, index: usize) -> bool {
+        match self {
+            Problem::Status { failures, .. } if !failures.is_empty() => self.refusal_of(index).is_some(),
+            _ => true,
+        }
+    }
+
+    /// Returns the beacon node's reason if it has refused the content of the item at `index` of a submitted list. A duplicate is no refusal.
+    pub fn refusal_of(&self, index: usize) -> Option<&str> {
+        let message = match self {
+            Problem::Status { code: 400, message, failures, .. } if failures.is_empty() => message,
+            Problem::Status { failures, .. } => {
+                &failures.iter().find(|failure| failure.index == index)?.message
+            }
+            _ => return None,
+        };
+        Some(message.as_str()).filter(|message| !is_already_known(message))
+    }
+
     pub(crate) fn retry_after(&self) -> Option<Duration> {
         if let Problem::Status { retry_after, .. } = self { *retry_after } else { None }
     }

@@ -173,7 +173,7 @@ pub(crate) enum Delimiter {
 #[group(required = true, multiple = false)]
 pub(crate) struct BuilderFlags {
     /// Builder, as `URL[,key=KEY][,trust=ETH]`. Use `http://127.0.0.1:18550#HOST` to reach the MEV relay HOST through each operator's
-    /// MEV-Boost or Commit-Boost
+    /// MEV-Boost
     #[arg(value_name = "BUILDER")]
     pub(crate) builders: Vec<Secret<NamedBuilders>>,
     /// Do not request bids from any builder directly

@@ -29,6 +29,7 @@ impl Summary {
         let loss = self.losses.iter().find(|loss| loss.duty == PaidDuty::Block && loss.slot == proposal.slot);
         let steps = proposal.steps.clone().unwrap_or_default();
         Some(match steps.reason.as_deref().or(loss.map(|loss| loss.reason.as_str())) {
+            _ if steps.is_left_to_relay() => Miss::AtRelay,
             Some(code) if Reason::with_code(code).is_some() => Miss::Reason(code.to_owned()),
             Some(ORPHANED) => Miss::LeftOut,
             _ if steps.published_ms.is_some() => Miss::LeftOut,

@@ -4,8 +4,10 @@
 //! never connects to the listed URLs. It identifies each builder by the host name in the `SignedBuilderRequestAuth` that the proposer sends
 //! for it.
 
+use std::collections::BTreeMap;
+
 use bls::SecretKey;
-use eth::{BuilderConfig, BuilderEntry, PublicKeyBytes, Slot};
+use eth::{BuilderConfig, BuilderEntry, BuilderPreferencesEntry, BuilderRequestAuth, PublicKeyBytes, Slot};
 
 use crate::constants::BID_GWEI;
 use crate::interop_key;
@@ -38,6 +40,23 @@ pub enum Builder {
 
 /// The host name of a builder that never responds. If a block request lists this builder, the beacon node hangs forever.
 pub const HANGING: &str = "hanging.example";
+
+/// The most that each builder may promise in each slot. Like a real builder, it keeps the first limit that it is sent.
+#[derive(Debug, Default)]
+pub(crate) struct PromiseLimits(BTreeMap<(Slot, Vec<u8>), u64>);
+
+impl PromiseLimits {
+    pub(crate) fn note(&mut self, preferences: &[BuilderPreferencesEntry], now: Slot) {
+        self.0.retain(|(slot, _), _| *slot >= now);
+        for BuilderPreferencesEntry { auth, max_execution_payment, .. } in preferences {
+            self.0.entry((auth.message.slot, auth.message.data.to_vec())).or_insert(*max_execution_payment);
+        }
+    }
+
+    fn of(&self, request: &BuilderRequestAuth) -> Option<u64> {
+        self.0.get(&(request.slot, request.data.to_vec())).copied()
+    }
+}
 
 impl Builder {
     pub(crate) const ALL: [Builder; 7] = [
@@ -123,9 +142,9 @@ impl Builder {
     ///
     /// Bids are ranked by `value` plus `execution_payment`. The `execution_payment` counts only up to the `max_execution_payment` that
     /// `config` sets for the builder.
-    pub(crate) fn winner(config: &BuilderConfig, slot: Slot) -> Builder {
+    pub(crate) fn winner(config: &BuilderConfig, limits: &PromiseLimits, slot: Slot) -> Builder {
         let public = (Builder::Public, Builder::Public.value_gwei(slot));
-        let direct = config.builders.iter().filter_map(|entry| counted_bid(entry, slot));
+        let direct = config.builders.iter().filter_map(|entry| counted_bid(entry, limits, slot));
         let (winner, _) = direct.chain([public]).max_by_key(|(_, gwei)| *gwei).unwrap_or(public);
         winner
     }
@@ -134,11 +153,15 @@ impl Builder {
 /// Looks up the mock builder that `entry` names, and returns it with the value of its bid for `slot`, in Gwei. The value includes the
 /// payment that the builder promises to make inside the payload, capped at `entry.max_execution_payment`.
 ///
-/// Returns `None` if the builder is unknown, or if `entry.builder_pubkeys` is not empty and lacks its key.
-fn counted_bid(entry: &BuilderEntry, slot: Slot) -> Option<(Builder, u64)> {
+/// Returns `None` if the builder is unknown, if `entry.builder_pubkeys` is not empty and lacks its key, or if its promise would exceed its
+/// limit.
+fn counted_bid(entry: &BuilderEntry, limits: &PromiseLimits, slot: Slot) -> Option<(Builder, u64)> {
     let builder =
         Builder::ALL.into_iter().find(|builder| *entry.auth.message.data == *builder.name().as_bytes())?;
     if !entry.builder_pubkeys.is_empty() && !entry.builder_pubkeys.contains(&builder.key()) {
+        return None;
+    }
+    if limits.of(&entry.auth.message).is_some_and(|limit| builder.promised_gwei(slot) > limit) {
         return None;
     }
     let trusted_gwei = builder.promised_gwei(slot).min(entry.max_execution_payment);

@@ -20,6 +20,7 @@ pub(crate) mod pace;
 mod parts;
 pub(crate) mod progress;
 mod publish;
+mod refusals;
 mod restart_turn;
 mod search;
 mod sightings;
@@ -49,6 +50,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub(crate) use self::builders::Builders;
+pub(crate) use self::fees::Acknowledged;
 use crate::client_evidence::ClientEvidence;
 use crate::config::OptionalRequests;
 use crate::status::Status;
@@ -108,6 +110,7 @@ pub(crate) struct ChainState {
     endpoints: Mutex<endpoints::Findings>,
     fetches: Mutex<fetch_log::FetchLog>,
     fees: fees::Fees,
+    refusals: refusals::Refusals,
     client_evidence: Mutex<ClientEvidence>,
     pub(crate) progress: Arc<progress::Progress>,
     /// Receives the sightings of the cluster's validators. Set by [`ChainClient::watch`].

@@ -28,7 +28,7 @@ pub(crate) fn next_tick_since(origin: Instant, period: Duration) -> tokio::time:
     tokio::time::sleep_until(now + (period - Duration::from_nanos_u128(phase_ns)))
 }
 
-/// A clock that measures the time since genesis and never runs backwards. The clock is corrected towards wall time in small steps, and each
+/// A clock that measures the time since genesis. The clock is corrected towards wall time in small steps, in either direction, and each
 /// correction applies to all clones.
 #[derive(Clone, Debug)]
 pub struct Clock {
@@ -66,9 +66,15 @@ impl Clock {
         Instant::now() + Duration::from_nanos(ahead.unsigned_abs())
     }
 
-    /// Waits until this time, in nanoseconds since genesis.
-    pub fn until(&self, time_ns: i64) -> tokio::time::Sleep {
-        tokio::time::sleep_until(self.instant(Time(time_ns)).into())
+    /// Waits until this time, in nanoseconds since genesis, even if the clock is set back meanwhile.
+    pub async fn until(&self, time_ns: i64) {
+        loop {
+            let offset_ns = self.offset_ns.load(Ordering::Relaxed);
+            tokio::time::sleep_until(self.instant(Time(time_ns)).into()).await;
+            if self.offset_ns.load(Ordering::Relaxed) >= offset_ns {
+                return;
+            }
+        }
     }
 
     /// Returns a timer that fires at once, and from then on together with the node's heartbeats, so that it wakes the process no more often.
@@ -155,6 +161,15 @@ mod tests {
         let offset_ns = clock.offset_ns.fetch_add(3_600_000_000_000, Ordering::Relaxed);
         clock.catch_up(1);
         assert_eq!(clock.offset_ns.load(Ordering::Relaxed), offset_ns + 3_600_000_000_000);
+    }
+
+    #[tokio::test]
+    async fn a_wait_does_not_end_early_if_the_clock_is_set_back() {
+        let clock = Clock::new(0);
+        let end_ns = clock.now().0 + 10_000_000;
+        let set_back = async { clock.offset_ns.fetch_sub(MAX_CORRECTION_NS, Ordering::Relaxed) };
+        tokio::join!(biased; clock.until(end_ns), set_back);
+        assert!(clock.now().0 >= end_ns);
     }
 
     #[test]

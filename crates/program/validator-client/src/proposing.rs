@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use beacon::server::ProposalRequest;
-use duty::Signed;
+use duty::{Reason, Signed};
 use eth::{
     BuilderRequestAuth, PayloadSignature, ProposerDuty, ProposerPreferences, PublicKeyBytes, Root,
     SignatureBytes, SignedBuilderRequestAuth, SignedProposerPreferences, Slot, ValidatorIndex,
@@ -84,7 +84,15 @@ async fn propose_block<N: Node>(
     randao_reveal: SignatureBytes,
 ) -> Result<(), Failure> {
     let ProposerDuty { pubkey, slot, .. } = duty;
-    let proposal = client.parts.node.propose(ProposalRequest { slot, randao_reveal }).await?;
+    let request = || client.parts.node.propose(ProposalRequest { slot, randao_reveal });
+    let proposal = match request().await {
+        // The clock has been set back since the slot before began.
+        Err(error) if error.reason == Reason::TooEarly.code() => {
+            client.until_slot(slot).await;
+            request().await?
+        }
+        response => response?,
+    };
     if proposal.slot() != slot || proposal.proposer_index() != duty.validator_index {
         return Err(Failure::OtherDuty(format!("a block for a different duty: {proposal:?}")));
     }

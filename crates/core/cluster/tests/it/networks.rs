@@ -39,3 +39,25 @@ fn a_network_that_only_has_a_known_name_is_not_built_in() {
     let hoodi = Network::from_name("hoodi").expect("it is known");
     assert_eq!(Network { genesis_time: 1, ..hoodi }.chain(), None);
 }
+
+#[test]
+fn a_public_network_has_its_gas_limit_from_gloas_on_unless_a_beacon_node_reports_a_schedule() {
+    let mainnet = Network::from_name("mainnet").expect("it is built in");
+    let limit = |spec: &eth::Spec, epoch| cluster::gas_limit_schedule(spec).at(Epoch(epoch));
+    let genesis = eth::Genesis {
+        genesis_time: mainnet.genesis_time,
+        genesis_validators_root: mainnet.genesis_validators_root().expect("it is built in"),
+        genesis_fork_version: mainnet.genesis_fork_version,
+    };
+    let fulu = eth::Spec::local(eth::Preset::Mainnet, genesis, 12_000, Fork::Fulu);
+    assert_eq!(limit(&fulu, 505_600), None);
+
+    let mut spec = eth::LocalForks::FULU.with(Fork::Gloas, Epoch(505_600)).apply(fulu);
+    assert_eq!([505_599, 505_600].map(|epoch| limit(&spec, epoch)), [None, Some(200_000_000)]);
+
+    let private = eth::Genesis { genesis_validators_root: eth::Root::ZERO, ..genesis };
+    assert_eq!(limit(&eth::Spec { genesis: private, ..spec.clone() }, 505_600), None);
+
+    spec.gas_limit_schedule = eth::GasLimitSchedule([(Epoch(505_600), 150_000_000)].into());
+    assert_eq!(limit(&spec, 505_600), Some(150_000_000));
+}

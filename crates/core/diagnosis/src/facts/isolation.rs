@@ -17,6 +17,8 @@ pub struct Isolation {
     ///
     /// Only this node's own beacon nodes are considered. A beacon node is isolated if it has no peers and is behind or syncing.
     pub explains_split: bool,
+    /// The index of a healthy fallback that this node does not follow, although all its main beacon nodes are behind.
+    pub unused_fallback: Option<usize>,
 }
 
 impl Isolation {
@@ -43,7 +45,13 @@ impl Isolation {
         };
         let other_sides = overview.split.iter().filter(|side| !is_isolated(side)).count();
 
+        let are_all_behind = own()
+            .all(|(_, own)| own.role != Role::Main || own.condition != Condition::Healthy)
+            && own().any(|(_, own)| own.role == Role::Main && own.condition == Condition::Behind);
+        let fallback = own().find(|(_, own)| own.role != Role::Main && own.condition == Condition::Healthy);
+
         Isolation {
+            unused_fallback: fallback.filter(|_| are_all_behind).map(|(at, _)| at),
             covers_all_main: follows_isolated && main().all(|is_isolated| is_isolated),
             explains_split: !overview.split.is_empty() && other_sides <= 1,
             positions,
@@ -58,6 +66,23 @@ mod tests {
 
     use super::*;
     use crate::samples::degraded;
+
+    #[test]
+    fn a_healthy_fallback_is_named_only_while_no_main_beacon_node_has_the_chain() {
+        use Condition::{Behind, Down, Healthy};
+        for (main, fallback, expected) in [
+            (Behind, Healthy, Some(1)),
+            (Behind, Behind, None),
+            (Healthy, Healthy, None),
+            (Down, Healthy, None),
+        ] {
+            let mut overview = degraded();
+            overview.local = vec![overview.local[0]; 2];
+            (overview.local[0].report.role, overview.local[0].report.condition) = (Role::Main, main);
+            (overview.local[1].report.role, overview.local[1].report.condition) = (Role::Fallback, fallback);
+            assert_eq!(Isolation::of(&overview, &BTreeSet::new(), 0).unused_fallback, expected);
+        }
+    }
 
     #[test]
     fn a_split_is_explained_only_if_nothing_else_is_on_the_side_of_a_stuck_beacon_node_without_peers() {

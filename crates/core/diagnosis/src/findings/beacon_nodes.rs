@@ -38,12 +38,21 @@ pub(super) fn split(facts: &Facts) -> Option<Finding> {
     } else {
         return Some(with_step(Step::SettleSplit));
     };
-    let finding = with_step(step);
-    Some(
-        finding.because(&format!(
-            "The cluster's beacon nodes disagree about the chain, and {lagging} is behind"
-        )),
-    )
+    let cause = format!("The cluster's beacon nodes disagree about the chain, and {lagging} is behind");
+    Some(naming_unused_fallback(with_step(step).because(&cause), facts))
+}
+
+fn naming_unused_fallback(mut finding: Finding, facts: &Facts) -> Finding {
+    if let Some((name, _)) =
+        facts.isolation.unused_fallback.and_then(|position| facts.beacon_nodes.get(position))
+    {
+        finding.replace_step(format!(
+            "{} Your fallback {name} has the newer blocks, but cannot vote while a main beacon node responds. Once you know that its \
+             chain is valid, move it to the front of --beacon-node-endpoints and restart.",
+            finding.step
+        ));
+    }
+    finding
 }
 
 /// Returns the finding for a cluster whose beacon nodes have all stopped receiving blocks. None of them then appears to be behind, and each
@@ -95,16 +104,23 @@ pub(super) fn unhealthy(facts: &Facts) -> impl Iterator<Item = Finding> {
     };
     (0..facts.beacon_nodes.len()).filter_map(move |position| {
         let (problem, step) = beacon_node_problem(facts, position)?;
-        let Isolation { positions, covers_all_main, explains_split } = &facts.isolation;
+        let Isolation { positions, covers_all_main, explains_split, unused_fallback } = &facts.isolation;
+        let is_behind = facts.beacon_nodes[position].1 == Condition::Behind;
 
         // This finding then replaces the alarm of a split.
         let (level, consequence) = if *covers_all_main && *explains_split && positions.contains(&position) {
             (Level::Wrong, "This node cannot attest with the cluster, even if it has a healthy fallback.")
+        } else if unused_fallback.is_some() && is_behind {
+            (
+                Level::Poor,
+                "This node still votes with it, because a fallback only takes over if it stops responding.",
+            )
         } else {
             (Level::Poor, consequence)
         };
         let title = format!("Beacon node {problem}");
-        Some(Finding::new(Subject::BeaconNode(position), level, &title, consequence, step))
+        let finding = Finding::new(Subject::BeaconNode(position), level, &title, consequence, step);
+        Some(if is_behind { naming_unused_fallback(finding, facts) } else { finding })
     })
 }
 

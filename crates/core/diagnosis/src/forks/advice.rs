@@ -83,6 +83,22 @@ impl Gap {
                 ),
                 "update the beacon node, or allow these requests in its proxy",
             ),
+            Gap::BeaconNodeRefusesPreferences(name, reason) => Advice::new(
+                format!("beacon node {name} refused the cluster's proposer preferences ({reason})"),
+                "check its log, and that it is synced and up to date",
+            ),
+            Gap::GasScheduleUnshared(signed, scheduled) => Advice::new(
+                format!(
+                    "the cluster signed a gas limit of {signed}, although the network has scheduled {scheduled}"
+                ),
+                "ask the other operators to update Phalanx and their beacon nodes, and to check their validator clients' gas limits",
+            ),
+            Gap::BuilderRefusesPreferences(name, beacon_node, reason) => Advice::new(
+                format!(
+                    "beacon node {beacon_node} could not register the next proposal with builder {name} ({reason})"
+                ),
+                "check the builder's URL and the data after its #, and that the beacon node may connect to that address",
+            ),
             Gap::BeaconNodeUntested(name, response) => unknown(
                 &format!("beacon node {name} is ready for the fork: it {}", behaviour(*response)),
                 "check its log",

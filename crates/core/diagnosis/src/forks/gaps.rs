@@ -85,11 +85,17 @@ pub enum Gap {
     /// This beacon node rejected a test request with an empty list of proposer preferences, which may mean that it does not have that
     /// endpoint.
     BeaconNodeRefusesTest(String),
+    /// This beacon node has refused the cluster's proposer preferences, for this reason.
+    BeaconNodeRefusesPreferences(String, String),
+    /// The cluster has signed the first gas limit, because too few nodes know that the network has scheduled the second.
+    GasScheduleUnshared(u64, u64),
     /// The test of whether a beacon node supports a fork was inconclusive. The fields are the beacon node's name and its response.
     BeaconNodeUntested(String, TestResponse),
     /// The cluster runs on a public network, but a builder's URL is invalid or uses a reserved domain such as `.example`. The fields are
     /// the builder's name and the network's name.
     BuilderWithoutAddress(String, String),
+    /// The builder, or the beacon node on the way to it, has refused the cluster's preferences. The fields are both names and the reason.
+    BuilderRefusesPreferences(String, String, String),
     /// This builder does not respond to status requests.
     BuilderSilent(String),
     /// Some configured builders won none of the cluster's latest block proposals. The fields are those builders' names and the number of
@@ -167,8 +173,11 @@ impl Gap {
             Gap::BeaconNodeLacksFork(..)
             | Gap::BeaconNodeRefusesTest(_)
             | Gap::BeaconNodeLacksRoutes(..)
+            | Gap::BeaconNodeRefusesPreferences(..)
+            | Gap::GasScheduleUnshared(..)
             | Gap::BeaconNodeUntested(..) => Component::BeaconNode,
             Gap::BuilderWithoutAddress(..)
+            | Gap::BuilderRefusesPreferences(..)
             | Gap::BuilderSilent(..)
             | Gap::BuildersNeverWin(..)
             | Gap::BuilderKeyInactive(..)
@@ -226,7 +235,9 @@ impl GapKinds {
     /// Summarises `gaps` as a bit set. It records only which kinds of component are affected, and whether they
     /// are not ready or could not be tested.
     pub fn of(gaps: &[Gap]) -> GapKinds {
-        GapKinds(gaps.iter().fold(0, |bits, gap| bits | bit(gap.component(), gap.grade())))
+        // That gap is in other operators' beacon nodes.
+        let own = gaps.iter().filter(|gap| !matches!(gap, Gap::GasScheduleUnshared(..)));
+        GapKinds(own.fold(0, |bits, gap| bits | bit(gap.component(), gap.grade())))
     }
 
     /// Returns every pair of a component type (beacon node, builder and so on) and a grade. The pairs with `Grade::Unmet`

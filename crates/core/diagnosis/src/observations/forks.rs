@@ -18,6 +18,8 @@ pub enum ForkTest {
     ValidatorClient,
     /// Tests whether the beacon node with this index has scheduled the forks and serves the Gloas API routes.
     BeaconNode(usize),
+    /// Whether the beacon node with this index accepts the real proposer preferences. It has a result only after a refusal.
+    Preferences(usize),
     /// Tests whether the public keys that the cluster has configured for its builders belong to builders registered on chain.
     BuilderKeys,
     BuildersRespond,
@@ -37,7 +39,7 @@ impl ForkTest {
                 );
             }
             ForkTest::RemoteSigner(_) => "a remote signer",
-            ForkTest::BeaconNode(_) => "a beacon node",
+            ForkTest::BeaconNode(_) | ForkTest::Preferences(_) => "a beacon node",
             ForkTest::BuilderKeys | ForkTest::BuildersRespond | ForkTest::BuilderWins => "the builders",
             ForkTest::ExecutionClient => "the execution client",
         };

@@ -260,14 +260,20 @@ fn a_main_beacon_node_without_peers_replaces_only_the_split_that_it_explains() {
     let mut facts = Facts { is_split: true, ..healthy(4) };
     facts.beacon_nodes =
         vec![("main".to_owned(), Condition::Behind), ("fallback".to_owned(), Condition::Healthy)];
-    facts.isolation =
-        crate::facts::Isolation { positions: [0].into(), covers_all_main: true, explains_split: true };
+    facts.isolation = crate::facts::Isolation {
+        positions: [0].into(),
+        covers_all_main: true,
+        explains_split: true,
+        unused_fallback: Some(1),
+    };
 
     let verdict = diagnose(&facts);
     let [finding] = &verdict.problems[..] else { panic!("{:?}", verdict.problems) };
     assert_eq!((finding.key, finding.level), (Subject::BeaconNode(0), Level::Wrong));
     assert!(
-        verdict.title.contains("main has no peers") && finding.step.contains("add a second main beacon node")
+        verdict.title.contains("main has no peers")
+            && finding.step.contains("add a second main beacon node")
+            && finding.step.contains("Your fallback fallback has the newer blocks")
     );
     assert!(!crate::is_proven_over(Subject::Split, &facts, &verdict), "an earlier alert of the split stays");
 

@@ -42,10 +42,10 @@ impl Client {
         self.send_to_each(&call, Rejection::Fault).await
     }
 
-    /// Sends the validators' fee recipients to the beacon nodes, for use from Gloas on. In Gloas, signed preferences
+    /// Sends the validators' fee recipients to the beacon nodes, and ignores the responses. From Gloas on, signed preferences
     /// ([`Client::submit_proposer_preferences`]) supersede this request. Some beacon nodes still use it for locally built payloads, and
     /// others legitimately reject it.
-    pub async fn prepare_beacon_proposer_since_gloas(&self, preparations: &[ProposerPreparation]) {
+    pub async fn offer_preparations(&self, preparations: &[ProposerPreparation]) {
         let path = "/eth/v1/validator/prepare_beacon_proposer";
         let config = &self.inner.config;
         let body = json_body(&preparations);
@@ -67,16 +67,29 @@ impl Client {
         self.send_to_each(&call.with_fork(fork), Rejection::Fault).await
     }
 
-    /// Notifies builders, through every endpoint, of the proposers that will request a payload from them. This is best effort: builders can
-    /// work without it, and older beacon nodes do not support the request.
-    pub async fn submit_builder_preferences(&self, fork: Fork, preferences: &[BuilderPreferencesEntry]) {
+    /// Sends a proposer's preferences although its slot has begun, which some beacon nodes refuse.
+    pub async fn submit_late_preferences(&self, fork: Fork, preferences: SignedProposerPreferences) {
+        let path = "/eth/v1/validator/proposer_preferences";
+        let body = json_body(&[preferences]);
+        let call =
+            Call::submit(&self.inner.config, "submit_proposer_preferences", path, MediaType::Json, body);
+        self.send_to_each(&call.with_fork(fork), Rejection::Expected).await;
+    }
+
+    /// Notifies builders, through every endpoint, of the proposers that will request a payload from them. A refusal does not count against an
+    /// endpoint's health, because it may be the builder's.
+    pub async fn submit_builder_preferences(
+        &self,
+        fork: Fork,
+        preferences: &[BuilderPreferencesEntry],
+    ) -> Acknowledgements {
         let path = "/eth/v1/validator/builder_preferences";
         let config = &self.inner.config;
         let body = json_body(&preferences);
         let call = Call::submit(config, "submit_builder_preferences", path, MediaType::Json, body);
         let timeout = config.submit_timeout.max(config.forward_timeout);
         let call = Call { timeout, ..call.with_fork(fork) };
-        self.send_to_each(&call, Rejection::Excused).await;
+        self.send_to_each(&call, Rejection::Excused).await
     }
 
     /// Sends the validators' registrations to every endpoint, which forwards them to its builders.

@@ -42,8 +42,14 @@ pub(crate) async fn produce<B: Backend>(
     uri: Uri,
 ) -> Result<Response, ApiError> {
     let encoding = accepted(&headers)?;
-    let proposal = app.decided_block(&slot, &Query::of(&uri), false).await?;
-    Ok(respond(&proposal, encoding))
+    let query = Query::of(&uri);
+    let proposal = app.decided_block(&slot, &query, false).await?;
+
+    // Lodestar takes a blinded block for a builder's unless told otherwise, and by default refuses to sign those.
+    let refuses_builders =
+        query.list("builder_selection").iter().any(|selection| *selection == "executiononly");
+    let is_own = proposal.is_payload_held() || refuses_builders;
+    Ok(respond(&proposal, encoding, is_own.then_some("engine")))
 }
 
 /// `GET` and `POST /eth/v4/validator/blocks/{slot}?randao_reveal&include_payload`: from Gloas on, serves the block that the cluster has
@@ -85,7 +91,7 @@ pub(crate) async fn produce_v4<B: Backend>(
             .and_then(|payload| proposal.with_envelope(&payload))
             .unwrap_or(proposal);
     }
-    Ok(respond(&proposal, encoding))
+    Ok(respond(&proposal, encoding, None))
 }
 
 /// Extracts the validator's signed authentication for each builder from a request body. A block can be produced without them, so malformed
@@ -178,11 +184,9 @@ struct Produced<'a> {
     data: &'a RawValue,
 }
 
-fn respond(proposal: &Proposal, encoding: MediaType) -> Response {
+fn respond(proposal: &Proposal, encoding: MediaType, source: Option<&'static str>) -> Response {
     let blinded = proposal.blinded();
     let has_payload_beside = proposal.fork() >= Fork::Gloas;
-    // Without this Lodestar takes a blinded block for a builder's, and by default refuses to sign it.
-    let source = if proposal.is_payload_held() && !has_payload_beside { Some("engine") } else { None };
     let body = match encoding {
         MediaType::Ssz => proposal.to_ssz().to_vec().into(),
         MediaType::Json => {

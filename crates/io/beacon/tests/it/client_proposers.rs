@@ -73,7 +73,7 @@ async fn a_node_that_refuses_fee_recipients_since_gloas_stays_healthy() {
     let with =
         Node::start(Router::new().route(PREPARE, post(|| async {})).route(VERSION, named("with"))).await;
     let client = client([without.url(), with.url()]);
-    client.prepare_beacon_proposer_since_gloas(&[preparation()]).await;
+    client.offer_preparations(&[preparation()]).await;
     assert_eq!(without.requests()[0].body, with.requests()[0].body, "both got them");
     assert_eq!(client.version().await.expect("an answer"), "without", "it is still asked first");
 }

@@ -20,7 +20,7 @@ async fn api() -> (Node, Api) {
 
 async fn produced(api: &Api, slot: u64, accept: &str) -> reqwest::Response {
     let query =
-        "fee_recipient=0x00&builder_selection=executiononly&builder_boost_factor=0&blinded_local=false";
+        "fee_recipient=0x00&builder_selection=executionalways&builder_boost_factor=0&blinded_local=false";
     let path = format!("/eth/v3/validator/blocks/{slot}?randao_reveal={REVEAL}&{query}");
     api.http.get(api.url(&path)).header("accept", accept).send().await.expect("an answer")
 }
@@ -76,6 +76,19 @@ async fn a_block_whose_payload_a_node_holds_is_blinded_and_not_a_builders() {
         json!({ "version": "fulu", "execution_payload_blinded": true, "execution_payload_source": "engine",
         "execution_payload_value": "1", "consensus_block_value": "1", "data": data })
     );
+}
+
+#[tokio::test]
+async fn a_client_that_would_refuse_a_builders_block_is_told_that_it_is_not_one() {
+    let (_node, api) = api().await;
+    for (selection, source) in [("executiononly", Some("engine")), ("builderalways", None)] {
+        let path =
+            format!("/eth/v3/validator/blocks/10?randao_reveal={REVEAL}&builder_selection={selection}");
+        let response = api.http.get(api.url(&path)).send().await.expect("an answer");
+        assert_eq!(response.headers()["eth-execution-payload-blinded"], "true");
+        let told = response.headers().get("eth-execution-payload-source");
+        assert_eq!(told.map(|source| source.to_str().expect("text")), source);
+    }
 }
 
 #[tokio::test]

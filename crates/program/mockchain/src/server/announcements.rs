@@ -70,7 +70,12 @@ pub(super) async fn prefer_builders(
 ) -> Result<StatusCode, ErrorReply> {
     version(&headers)?;
     let preferences: Vec<BuilderPreferencesEntry> = read_list(&headers, &body)?;
-    validate_each(&chain, preferences.into_iter().map(|entry| entry.auth).collect()).await
+    let status = validate_each(&chain, preferences.iter().map(|entry| entry.auth.clone()).collect()).await?;
+
+    let mut state = chain.state();
+    let now = state.slot_at(chain.now_ns());
+    state.promise_limits.note(&preferences, now);
+    Ok(status)
 }
 
 /// Accepts a voluntary exit. Each request contains exactly one.

@@ -131,7 +131,7 @@ pub(super) async fn produce_v4_with_builders(
         chain.ended.cancelled().await;
     }
     let query = BlockQueryV4 { builder_boost_factor: config.builder_boost_factor, ..query };
-    let winner = Builder::winner(&config, slot);
+    let winner = Builder::winner(&config, &chain.state().promise_limits, slot);
     let entry = config.builders.iter().find(|entry| *entry.auth.message.data == *winner.name().as_bytes());
     let winner_url = entry.and_then(|entry| HeaderValue::from_bytes(&entry.url).ok());
     produce_apart(&chain, &headers, slot, query, winner, winner_url).await

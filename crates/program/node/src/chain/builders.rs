@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use cluster::builders::{Builder, BuilderList};
 use duty::{Assignment, EpochDuties};
@@ -13,6 +14,8 @@ use eth::{
 use tokio::sync::watch;
 
 use super::ChainClient;
+
+const LATE_REQUESTS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The builder settings: the local operator's own, and the list that the cluster has agreed on.
 #[derive(Default)]
@@ -28,6 +31,8 @@ pub(crate) struct Builders {
     pub(crate) min_bid: u64,
     pub(crate) own: Vec<Builder>,
     pub(crate) list: watch::Sender<BuilderList>,
+    /// The `Builder::data` of each builder whose request a block has waited for in vain. Every newly signed request notifies the receivers.
+    pub(crate) awaited_in_vain: watch::Sender<BTreeSet<Vec<u8>>>,
 }
 
 impl Builders {
@@ -85,12 +90,9 @@ impl ChainClient {
         requests
     }
 
-    /// Stores `requests` until their proposal slots, and submits them to the beacon nodes' builder preferences API (Gloas). Each request is
-    /// a proposer's signed authorisation to ask one builder for a bid.
-    ///
-    /// Each submission also has the builder's URL, and the `trusted_gwei` configured for that builder. A builder can promise a payment that
-    /// the protocol does not enforce. The beacon node counts such a promise only up to `trusted_gwei`.
-    pub(super) async fn submit_builder_requests(
+    /// Stores `requests` until their proposal slots, and tells the builders through the beacon nodes. Each request is a proposer's signed
+    /// authorisation to ask one builder for a bid.
+    pub(super) fn submit_builder_requests(
         &self,
         fork: Fork,
         assignments: &[Assignment],
@@ -106,12 +108,12 @@ impl ChainClient {
                     proposer_pubkey: assignment.key.0,
                     url,
                     auth: request.clone(),
-                    max_execution_payment: builder.trusted_gwei,
+                    max_execution_payment: most_promised_gwei(builder),
                 });
             }
         }
         if !preferences.is_empty() {
-            self.config.client.submit_builder_preferences(fork, &preferences).await;
+            tokio::spawn(self.clone().tell_builders(fork, preferences));
         }
     }
 
@@ -121,14 +123,31 @@ impl ChainClient {
         let store = self.config.builder_requests.clone();
         store.add(requests, self.current_slot());
         tokio::task::spawn_blocking(move || store.save());
+
+        self.config.builders.awaited_in_vain.send_modify(|builders| {
+            builders.retain(|data| requests.iter().all(|request| *request.message.data != **data));
+        });
     }
 
-    /// Returns the names of the builders that cannot be asked for a bid in `slot`, because the cluster has not signed the authorization
+    /// Waits briefly until the cluster has signed the slot's request to each builder. Nimbus's validator client signs these only when it
+    /// asks for the block. A builder whose request did not come is not waited for again, until one does.
+    pub(super) async fn await_builder_requests(&self, slot: Slot) {
+        let in_vain = &self.config.builders.awaited_in_vain;
+        let missing = || self.unsigned_builders(slot).into_iter().map(|builder| builder.data);
+
+        let mut changes = in_vain.subscribe();
+        let signed = changes.wait_for(|in_vain| missing().all(|data| in_vain.contains(&data)));
+        if tokio::time::timeout(LATE_REQUESTS_TIMEOUT, signed).await.is_err() {
+            in_vain.send_modify(|in_vain| in_vain.extend(missing()));
+        }
+    }
+
+    /// Returns the builders that cannot be asked for a bid in `slot`, because the cluster has not signed the authorization
     /// that such a request needs.
-    pub(super) fn unsigned_builders(&self, slot: Slot) -> Vec<String> {
+    pub(super) fn unsigned_builders(&self, slot: Slot) -> Vec<Builder> {
         let mut requested = self.config.builders.direct();
         requested.retain(|builder| self.config.builder_requests.get(slot, &builder.data).is_none());
-        requested.iter().map(Builder::name).collect()
+        requested
     }
 
     /// Returns the builder configuration for the slot's block request, which determines the bids that the beacon node may accept.
@@ -160,6 +179,12 @@ impl ChainClient {
         }
         config
     }
+}
+
+/// Returns the most that a builder may promise. A builder drops any block that pays more, so a trusted one gets no limit. Its trust only
+/// caps what a promise counts for in the block request.
+fn most_promised_gwei(builder: &Builder) -> u64 {
+    if builder.trusted_gwei > 0 { u64::MAX } else { 0 }
 }
 
 /// Returns the builder's URL as bytes, or `None` if it is too long for the Beacon API.

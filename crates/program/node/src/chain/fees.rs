@@ -4,10 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use duty::ValidatorConfig;
-use eth::{Address, Root, Slot};
+use eth::{Address, Epoch, Root, Slot};
 use parking_lot::Mutex;
 
 use super::ChainClient;
+
+/// Whether a beacon node has acknowledged the fee recipients.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Acknowledged {
+    No,
+    AsBefore,
+    AfterOutage,
+}
 
 #[derive(Default)]
 pub(super) struct Fees {
@@ -15,6 +23,12 @@ pub(super) struct Fees {
     sending: Mutex<BTreeSet<usize>>,
     /// The beacon nodes that have not acknowledged the latest fee recipients.
     lacking: Mutex<BTreeSet<usize>>,
+    /// The beacon nodes whose event stream has broken since they last acknowledged the fee recipients, as it does when they restart.
+    disconnected: Mutex<BTreeSet<usize>>,
+    /// Each beacon node's count of recoveries when it last acknowledged them.
+    recoveries: Mutex<BTreeMap<usize, u64>>,
+    /// The epoch of the latest builder registrations, and the beacon nodes at which these have been repeated.
+    registered: Mutex<Option<(Epoch, BTreeSet<usize>)>>,
     unchecked_blocks: Mutex<BTreeMap<Slot, Root>>,
     /// The validators whose fee recipient is not the one in the cluster lock.
     changed: Mutex<BTreeMap<GroupKey, ValidatorConfig>>,
@@ -32,14 +46,46 @@ impl ChainClient {
         self.state.fees.sending.lock().remove(&position);
     }
 
-    pub(crate) fn note_fees_acknowledged(&self, position: usize, is_acknowledged: bool) {
-        let mut lacking = self.state.fees.lacking.lock();
-        if is_acknowledged {
-            lacking.remove(&position);
+    pub(crate) fn note_fees_acknowledged(&self, position: usize, is_acknowledged: bool) -> Acknowledged {
+        let fees = &self.state.fees;
+        let mut lacking = fees.lacking.lock();
+        let acknowledged = if is_acknowledged {
+            fees.disconnected.lock().remove(&position);
+            let recoveries = self.config.client.recoveries_at(position);
+            let has_recovered =
+                fees.recoveries.lock().insert(position, recoveries).is_some_and(|known| known != recoveries);
+            if lacking.remove(&position) || has_recovered {
+                Acknowledged::AfterOutage
+            } else {
+                Acknowledged::AsBefore
+            }
         } else {
             lacking.insert(position);
-        }
+            Acknowledged::No
+        };
         self.config.metrics.unacknowledged_fees(lacking.len());
+        acknowledged
+    }
+
+    pub(super) fn note_disconnected(&self, position: usize) {
+        self.state.fees.disconnected.lock().insert(position);
+    }
+
+    pub(crate) fn may_lack_fees(&self, position: usize) -> bool {
+        let fees = &self.state.fees;
+        let is_lacking = fees.lacking.lock().contains(&position);
+        is_lacking || fees.disconnected.lock().contains(&position)
+    }
+
+    pub(crate) fn note_registration(&self, epoch: Epoch) {
+        *self.state.fees.registered.lock() = Some((epoch, BTreeSet::new()));
+    }
+
+    /// Returns true once for each beacon node and round of registrations, as long as the node registers with builders.
+    pub(crate) fn take_repeated_registration(&self, position: usize) -> bool {
+        let now = self.config.spec.epoch_of(self.current_slot());
+        let mut registered = self.state.fees.registered.lock();
+        registered.as_mut().is_some_and(|(epoch, repeated)| epoch.0 + 1 >= now.0 && repeated.insert(position))
     }
 
     /// Queues on-chain blocks of the cluster for the check that they paid the right address.

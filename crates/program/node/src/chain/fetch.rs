@@ -51,6 +51,7 @@ impl ChainClient {
                 let ChainConfig { builders, spec, .. } = &*self.config;
                 let fork = spec.fork_at(spec.epoch_of(slot));
                 let boost = if from_builders { builders.boost_factor(fork, has_old_peer) } else { 0 };
+                self.remind_before_block(source.map(|source| source.0.into()), slot, &key).await;
                 let production = self.fetch_block(&client, slot, key, randao_reveal, boost);
                 let (produced, committed_by_parent) =
                     self.with_parents_payload(&client, slot, head.as_ref(), production).await;

@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use beacon::api::payment::PaymentKind;
 use beacon::client::{Client, ProducedBlock};
+use cluster::builders::Builder;
 use diagnosis::attempts::LostBids;
 use duty::chain::BIDS_TIMEOUT_MS;
-use duty::{Duty, DutyKind, Head, HeadPayload, Input};
-use eth::{BuilderConfig, Fork, Graffiti, Hash32, Root, SignatureBytes, Slot};
+use duty::{Duty, DutyKind, Head, HeadPayload, Input, Time};
+use eth::{BuilderConfig, Fork, Graffiti, Hash32, Root, SignatureBytes, Slot, Spec};
 use futures::future::maybe_done;
 
 use super::ChainClient;
@@ -22,6 +23,10 @@ use super::ChainClient;
 /// How long a beacon node is given to collect bids from the builders listed in a block request. After that, a fallback request without
 /// builders is sent.
 const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long the request that lists builders is preferred. Nimbus gives builders 1.5 s and waits for all of them, so giving up earlier would
+/// let one slow builder cost the bids of the others.
+const SLOW_BUILDERS_TIMEOUT: Duration = Duration::from_millis(1_800);
 
 /// How long to keep waiting for the parent block's payload hash after the new block has been built. The two are requested concurrently, and
 /// after this timeout the block is returned without the hash. The hash shows whether the new block builds on its parent's payload.
@@ -116,8 +121,11 @@ impl ChainClient {
         boost_factor: u64,
     ) -> Result<ProducedBlock, beacon::Error> {
         self.note_lack_of_preferences(slot);
+        if boost_factor > 0 {
+            self.await_builder_requests(slot).await;
+        }
         let config = self.builder_config(slot, boost_factor);
-        let unsigned = self.unsigned_builders(slot);
+        let unsigned: Vec<String> = self.unsigned_builders(slot).iter().map(Builder::name).collect();
         let request = |config: BuilderConfig| {
             let client = client.clone();
             let spec = Arc::clone(&self.config.spec);
@@ -164,7 +172,7 @@ impl ChainClient {
         match tokio::time::timeout(COMPARISON_TIMEOUT, with_builders).await {
             Ok(Ok(late)) if late.proposal.block_root() == taken => self.note_bids(slot, None),
             _ => {
-                warn_of_second_request(slot, "the beacon node did not respond within 1 second");
+                warn_of_second_request(slot, "the beacon node took too long to collect the bids");
                 self.note_bids(slot, Some(LostBids::Spoiled));
             }
         }
@@ -183,8 +191,7 @@ impl ChainClient {
     /// - `with_builders` returns a bid that is only a promise from a builder that the cluster does not trust.
     /// - `with_builders` has not responded after 1 second (`BUILDERS_TIMEOUT`).
     ///
-    /// In the last case, the fallback's block is not used until 1.2 seconds (`BIDS_TIMEOUT_MS`) after the start. A healthy beacon node may
-    /// wait a full second for bids, and needs the extra time to build the block.
+    /// In the last case, the fallback's block is not used before [`bids_timeout`] has passed.
     pub(super) async fn produce_with_fallback(
         &self,
         slot: Slot,
@@ -193,7 +200,7 @@ impl ChainClient {
     ) -> Result<(ProducedBlock, Bids), beacon::Error> {
         let mut with_builders = pin!(with_builders);
         let mut without_builders = pin!(maybe_done(without_builders));
-        let grace = Duration::from_millis(BIDS_TIMEOUT_MS.unsigned_abs()) - BUILDERS_TIMEOUT;
+        let grace = bids_timeout(&self.config.spec, slot, self.config.clock.now()) - BUILDERS_TIMEOUT;
         let second_is_due = async {
             tokio::time::sleep(BUILDERS_TIMEOUT).await;
             tokio::join!(without_builders.as_mut(), tokio::time::sleep(grace));
@@ -238,6 +245,14 @@ impl ChainClient {
         let Some(bid) = block.proposal.builder_bid() else { return false };
         bid.promised_gwei > 0 && self.config.builders.list().worth_gwei(bid, &self.config.spec, slot) == 0
     }
+}
+
+/// Returns how long to wait for a block with bids that is requested at `now`. Beyond `BIDS_TIMEOUT_MS`, the wait ends a sixth into the slot,
+/// so that the block is still published before the attestations are due.
+pub(super) fn bids_timeout(spec: &Spec, slot: Slot, now: Time) -> Duration {
+    let left_ns = spec.slot_start_ns(slot).saturating_add(spec.slot_duration_ns() / 6).saturating_sub(now.0);
+    let left = Duration::from_nanos(left_ns.max(0).unsigned_abs());
+    left.clamp(Duration::from_millis(BIDS_TIMEOUT_MS.unsigned_abs()), SLOW_BUILDERS_TIMEOUT)
 }
 
 /// Returns the hash of the payload that a block committed to, if the beacon node returns the block.

@@ -176,9 +176,16 @@ impl ChainClient {
                 }
                 Some(EventItem::Connected { .. }) => {
                     self.update_wanted(|wanted| wanted.connected(position));
+                    if self.may_lack_fees(position) {
+                        self.remind(position);
+                    }
                     Ok(())
                 }
-                Some(EventItem::Gap(_)) | None => Ok(()),
+                Some(EventItem::Gap(_)) => {
+                    self.note_disconnected(position);
+                    Ok(())
+                }
+                None => Ok(()),
             };
             if let Err(error) = read
                 && warned_at.is_none_or(|at| at.elapsed() >= BETWEEN_WARNINGS)

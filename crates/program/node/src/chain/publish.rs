@@ -213,7 +213,7 @@ impl ChainClient {
                 self.submit_preferences(fork(), assignments, preferences).await
             }
             Publication::BuilderRequests(requests) => {
-                self.submit_builder_requests(fork(), assignments, requests).await;
+                self.submit_builder_requests(fork(), assignments, requests);
                 Ok(())
             }
         }

@@ -7,17 +7,22 @@ use beacon::Problem;
 use beacon::api::ProposerPreparation;
 use cluster::GroupKey;
 use diagnosis::risk::Degradation;
-use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex};
-use futures::future::join_all;
+use eth::{
+    Address, Epoch, Fork, SignedProposerPreferences, SignedValidatorRegistration, Slot, ValidatorIndex,
+};
+use futures::future::{OptionFuture, join_all};
 use qbft::Time;
 
-use crate::chain::ChainClient;
+use crate::chain::{Acknowledged, ChainClient};
 
 /// How many slots before a proposal its proposer preferences are resent.
 const REMINDED_SLOTS: u64 = 2;
 
 /// The backoff between attempts to send the fee recipients, in seconds.
 const RETRY_DELAYS_S: [u64; 6] = [1, 2, 4, 8, 16, 32];
+
+/// How long a block request waits for a beacon node that is told its fee recipient only just before.
+const LAST_REMINDER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A guard that holds the exclusive right to send fee recipients to one beacon node, until dropped.
 struct EndpointClaim {
@@ -32,15 +37,6 @@ impl Drop for EndpointClaim {
 }
 
 impl EndpointClaim {
-    /// Sends the fee recipients to the beacon node. After a failure, retries once for each delay in `RETRY_DELAYS_S`, and then gives up.
-    async fn send_with_retries(self) {
-        for delay_s in RETRY_DELAYS_S {
-            let Err(problem) = self.send().await else { return };
-            tokio::time::sleep(problem.retry_delay(Duration::from_secs(delay_s), Duration::MAX)).await;
-        }
-        let _ = self.send().await;
-    }
-
     /// Makes one attempt to send the validators' fee recipients, and the proposer preferences for the next slots, to the beacon node at
     /// `self.position`.
     async fn send(&self) -> Result<(), Problem> {
@@ -51,7 +47,7 @@ impl EndpointClaim {
         let mut responses = Vec::new();
         if !preparations.is_empty() {
             if chain.is_gloas() {
-                client.prepare_beacon_proposer_since_gloas(&preparations).await;
+                client.offer_preparations(&preparations).await;
             } else {
                 responses = client.prepare_beacon_proposer(&preparations).await;
             }
@@ -62,12 +58,19 @@ impl EndpointClaim {
         for of_one_fork in
             chain.preferences_of_next_slots().chunk_by(|one, next| fork_of(one) == fork_of(next))
         {
-            responses.extend(client.submit_proposer_preferences(fork_of(&of_one_fork[0]), of_one_fork).await);
+            let acknowledged =
+                client.submit_proposer_preferences(fork_of(&of_one_fork[0]), of_one_fork).await;
+            if acknowledged.iter().all(|(_, response)| response.is_ok()) {
+                chain.end_preferences_refusals(|refusing, _| refusing == position);
+            }
+            responses.extend(acknowledged);
         }
 
         let failure =
             responses.into_iter().find_map(|(endpoint, response)| Some((endpoint, response.err()?)));
-        chain.note_fees_acknowledged(position, failure.is_none());
+        if chain.note_fees_acknowledged(position, failure.is_none()) == Acknowledged::AfterOutage {
+            chain.register_again(position);
+        }
         let status = &chain.config.status;
         status.note_degradation(
             Degradation::FeeRecipients(position),
@@ -93,12 +96,9 @@ impl ChainClient {
         changed.or_else(|| self.config.fee_recipients.get(key).copied())
     }
 
-    /// Claims beacon nodes for sending fee recipients to them, and returns a guard for each. Skips any beacon node for which a send is
-    /// already in progress. Each beacon node is claimed separately, so that a slow one does not delay the others.
-    fn claim_free_endpoints(&self) -> Vec<EndpointClaim> {
-        let free =
-            self.config.client.positions().into_iter().filter(|position| self.begin_sending_fees(*position));
-        free.map(|position| EndpointClaim { chain: self.clone(), position }).collect()
+    /// Claims a beacon node, unless a send to it is in progress. Each is claimed separately, so that a slow one does not delay the others.
+    fn claim(&self, position: usize) -> Option<EndpointClaim> {
+        self.begin_sending_fees(position).then(|| EndpointClaim { chain: self.clone(), position })
     }
 
     /// Sends the validators' fee recipients to every beacon node, and retries failed sends for about a minute. Skips any beacon node to
@@ -107,7 +107,25 @@ impl ChainClient {
     /// A beacon node that lacks the fee recipients would build blocks that pay their fees to the zero address.
     pub(crate) async fn send_fee_recipients(&self) {
         if !self.preparations().is_empty() {
-            join_all(self.claim_free_endpoints().into_iter().map(EndpointClaim::send_with_retries)).await;
+            join_all(
+                self.config.client.positions().into_iter().map(|position| self.send_with_retries(position)),
+            )
+            .await;
+        }
+    }
+
+    /// Holds no claim between the attempts, so that the backoff delays no other send once the beacon node is back.
+    async fn send_with_retries(&self, position: usize) {
+        let mut delays_s = RETRY_DELAYS_S.into_iter();
+        while let Some(claim) = self.claim(position) {
+            let Err(problem) = claim.send().await else { return };
+            drop(claim);
+
+            let Some(delay_s) = delays_s.next() else { return };
+            tokio::time::sleep(problem.retry_delay(Duration::from_secs(delay_s), Duration::MAX)).await;
+            if !self.may_lack_fees(position) {
+                return;
+            }
         }
     }
 
@@ -121,6 +139,7 @@ impl ChainClient {
             let at = Time(spec.slot_start_ns(slot).saturating_add(reminder_ns));
             tokio::time::sleep_until(self.config.clock.instant(at).into()).await;
             self.remind_of_fee_recipients();
+            self.end_preferences_refusals(|_, refused| refused < slot);
             slot = self.current_slot().max(Slot(slot.0 + 1));
         }
     }
@@ -128,14 +147,40 @@ impl ChainClient {
     /// Resends the fee recipients and the upcoming proposals' preferences, because a beacon node forgets them when it restarts. A spare (a
     /// rate-limited backup beacon node) that is not in use only gets them shortly before a proposal.
     pub(crate) fn remind_of_fee_recipients(&self) {
-        let is_due =
-            |claim: &EndpointClaim| !self.config.client.is_idle(claim.position) || self.proposes_soon();
-        for claim in self.claim_free_endpoints().into_iter().filter(is_due) {
-            tokio::spawn(async move {
-                // The next slot brings another attempt.
-                let _ = claim.send().await;
-            });
+        let is_due = |position: &usize| !self.config.client.is_idle(*position) || self.proposes_soon();
+        self.config.client.positions().into_iter().filter(is_due).for_each(|position| self.remind(position));
+    }
+
+    /// Resends the fee recipients and the upcoming proposals' preferences to one beacon node, in the background.
+    pub(crate) fn remind(&self, position: usize) {
+        if let Some(claim) = self.claim(position) {
+            // After a failure, the next slot brings another attempt.
+            tokio::spawn(async move { claim.send().await.ok() });
         }
+    }
+
+    /// Tells a beacon node where the fees of the block in `slot` go, if it may have restarted since it was last told. Without a `source`,
+    /// any beacon node may be asked for the block.
+    pub(crate) async fn remind_before_block(&self, source: Option<usize>, slot: Slot, key: &GroupKey) {
+        let positions = source.map_or_else(|| self.config.client.positions(), |position| vec![position]);
+        let preparation = self.known_index(key).zip(self.fee_recipient(key));
+        let preparation = preparation
+            .map(|(validator_index, fee_recipient)| ProposerPreparation { validator_index, fee_recipient });
+        let preferences = self.config.preferences.preferred().latest(slot);
+
+        let remind = async |position: usize| {
+            let client = self.config.client.at(position);
+            let preparing = OptionFuture::from(
+                preparation.as_ref().map(|one| client.offer_preparations(std::slice::from_ref(one))),
+            );
+            let fork = self.config.spec.fork_at_slot(slot);
+            let preferring =
+                OptionFuture::from(preferences.map(|one| client.submit_late_preferences(fork, one)));
+            tokio::join!(preparing, preferring);
+        };
+        let doubtful = positions.into_iter().filter(|position| self.may_lack_fees(*position));
+        // The block is requested in any case.
+        let _ = tokio::time::timeout(LAST_REMINDER_TIMEOUT, join_all(doubtful.map(remind))).await;
     }
 
     pub(crate) fn preferences_of_next_slots(&self) -> Vec<SignedProposerPreferences> {
@@ -175,16 +220,38 @@ impl ChainClient {
         indices.iter().filter_map(preparation).collect()
     }
 
-    /// Sends the builder registrations of pending and active validators to the beacon nodes.
+    /// Returns the builder registrations of pending and active validators.
     ///
     /// Other validators, such as exited ones, are left out. Prysm would forward their registrations to the MEV relays, and a single such
     /// registration makes a relay reject the whole list.
-    pub(crate) async fn register(&self, epoch: Epoch) {
+    async fn wanted_registrations(&self) -> Vec<SignedValidatorRegistration> {
         let mut registrations = self.config.registrations.verified().await.unwrap_or_default();
         // If no beacon node returns the validator statuses, a list that may be rejected is better than none.
         if let Some(wanted) = self.pending_or_active().await {
             registrations.retain(|registration| wanted.contains(&GroupKey(registration.message.pubkey)));
         }
+        registrations
+    }
+
+    /// Repeats this epoch's builder registrations at a beacon node that is back after an outage, at most once.
+    fn register_again(&self, position: usize) {
+        if self.is_gloas() || !self.take_repeated_registration(position) {
+            return;
+        }
+
+        let chain = self.clone();
+        tokio::spawn(async move {
+            let (registrations, client) =
+                (chain.wanted_registrations().await, chain.config.client.at(position));
+            if !registrations.is_empty() && client.register_validators(&registrations).await.is_ok() {
+                chain.config.status.note_degradation(Degradation::Registrations, None);
+            }
+        });
+    }
+
+    pub(crate) async fn register(&self, epoch: Epoch) {
+        self.note_registration(epoch);
+        let registrations = self.wanted_registrations().await;
         if registrations.is_empty() {
             return self.config.status.note_degradation(Degradation::Registrations, None);
         }

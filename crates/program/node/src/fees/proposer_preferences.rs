@@ -5,6 +5,8 @@ use std::time::Duration;
 use beacon::EndpointFailure;
 use beacon::server::ApiError;
 use cluster::GroupKey;
+use diagnosis::attempts::{Component, Work};
+use diagnosis::forks::Gap;
 use duty::{Assignment, DutyKind, EpochDuties, PartialSet, ProposerSlot, Signed};
 use eth::{
     Fork, GasLimitSchedule, PLAUSIBLE_GAS_LIMITS, ProposerPreferences, SignedProposerPreferences, Slot,
@@ -51,7 +53,15 @@ impl ChainClient {
                 "Unexpected gas limit in the cluster's proposer preferences"
             );
         }
+        self.note_gas_limits(&first);
+
         let responses = self.config.client.submit_proposer_preferences(fork, &first).await;
+        for (position, (_, response)) in responses.iter().enumerate().filter(|_| !first.is_empty()) {
+            match response {
+                Ok(()) => self.end_preferences_refusals(|refusing, _| refusing == position),
+                Err(problem) => self.note_preferences_refusal(position, &first, problem),
+            }
+        }
         if responses.iter().any(|(_, result)| result.is_ok()) {
             return Ok(());
         }
@@ -60,6 +70,23 @@ impl ChainClient {
         };
         let failures = responses.into_iter().filter_map(failure).collect();
         Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
+    }
+
+    /// Reports it if the cluster has fallen back from the network's gas limit to the registered one.
+    fn note_gas_limits(&self, published: &[SignedProposerPreferences]) {
+        let Some(SignedProposerPreferences { message, .. }) = published.last() else { return };
+        let Some(key) = self.own_indices().get(&message.validator_index).copied() else { return };
+
+        let GasLimits { registered, wanted } = self.gas_limits(&key, message.proposal_slot);
+        let has_fallen_back = message.target_gas_limit == registered && registered != wanted;
+        let gap = has_fallen_back.then_some(Gap::GasScheduleUnshared(registered, wanted));
+        let work = Work::Message("gas limit".to_owned());
+        self.config.status.note_fork_attempt(
+            Component::Cluster,
+            work,
+            self.current_slot(),
+            Vec::from_iter(gap),
+        );
     }
 
     /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas or in an unknown fork. `since` is
@@ -173,7 +200,7 @@ impl ChainClient {
     pub(crate) async fn watch_gas_limit_schedule(self) {
         let spec = &self.config.spec;
         let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));
-        log_schedule(&spec.gas_limit_schedule);
+        log_schedule(&cluster::gas_limit_schedule(spec));
         loop {
             tokio::time::sleep(epoch).await;
             if let Ok(reported) = self.config.client.spec().await {

@@ -228,7 +228,7 @@ impl Writer {
         let spec = ChainFile::of(&self.config.data).known(self.network).ok()??.spec;
         Some(NodeFacts {
             has_client: self.config.relies_on_validator_client(),
-            scheduled_gas_limit: scheduled_gas_limit(&spec, &spec.gas_limit_schedule),
+            scheduled_gas_limit: scheduled_gas_limit(&spec, &cluster::gas_limit_schedule(&spec)),
         })
     }
 

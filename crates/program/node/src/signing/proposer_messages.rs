@@ -129,8 +129,15 @@ async fn sign_until_published(client: Arc<Client<EngineBackend>>, chain: ChainCl
             backoff.reset();
         }
         let delay = if has_failed { backoff.next_delay() } else { 1 };
-        client.until_slot(Slot(slot_now(&client, &chain).0 + delay)).await;
+        let proposals = resolved.proposers.iter().map(|proposer| proposer.slot);
+        client.until_slot(next_attempt(slot_now(&client, &chain), delay, proposals)).await;
     }
+}
+
+/// Returns the slot `delay` slots after `now`, or the slot before the next proposal if that comes first. The signer may be back by then.
+fn next_attempt(now: Slot, delay: u64, proposals: impl Iterator<Item = Slot>) -> Slot {
+    let last_chances = proposals.map(|slot| Slot(slot.0.saturating_sub(1))).filter(|slot| *slot > now);
+    last_chances.fold(Slot(now.0 + delay), Slot::min)
 }
 
 #[cfg(test)]
@@ -171,6 +178,15 @@ mod tests {
         fn sign(&self, order: SigningOrder) -> BoxFuture<'_, Vec<Result<SignatureBytes, SignerError>>> {
             Box::pin(async move { order.messages().iter().map(|_| Ok(SignatureBytes::ZERO)).collect() })
         }
+    }
+
+    #[test]
+    fn no_backoff_skips_the_slot_before_a_proposal() {
+        let next = |proposals: &[u64]| next_attempt(Slot(10), 4, proposals.iter().copied().map(Slot)).0;
+        assert_eq!(
+            [next(&[]), next(&[9, 11]), next(&[20, 13]), next(&[12]), next(&[20])],
+            [14, 14, 12, 11, 14]
+        );
     }
 
     #[tokio::test]

@@ -115,6 +115,7 @@ pub(super) fn builders(config: &Config, definition: &cluster::Definition) -> Bui
         chosen_boost: config.builder_boost_factor,
         min_bid: config.builder_min_bid,
         own: config.own_builders.clone(),
+        awaited_in_vain: Default::default(),
         list: tokio::sync::watch::Sender::new(store::builders::read(&config.data, definition)),
     }
 }

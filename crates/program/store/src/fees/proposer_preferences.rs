@@ -81,7 +81,7 @@ impl PreferenceStore {
         let in_lock = fees::in_lock(lock).into_iter();
         PreferenceStore(Arc::new(Shared {
             preferred: Mutex::new(preferred),
-            schedule: Mutex::new(spec.gas_limit_schedule.clone()),
+            schedule: Mutex::new(cluster::gas_limit_schedule(spec)),
             file: Mutex::new(Some(file)),
             in_lock: in_lock.map(|(key, registration)| (key, registration.gas_limit)).collect(),
             lock_default_gas_limit: fees::default_gas_limit_in_lock(lock),

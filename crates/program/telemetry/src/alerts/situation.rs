@@ -1,23 +1,28 @@
 //! Derives the problems and events that deserve an alert at one moment. This is a pure function that does not know which alerts were
 //! already sent.
 
+mod blocks;
+
 use std::collections::BTreeSet;
 
 use cluster::GroupKey;
-use cluster::words::{count, eth_cut};
+use cluster::words::count;
+use diagnosis::attempts::{Fault, Miss};
 use diagnosis::explanation::{explain, in_general};
 use diagnosis::facts::Tally;
 use diagnosis::findings::{gap_names, of_loss, remembered};
-use diagnosis::losses::{Loss, TOO_FEW_NODES, cause, losses};
+use diagnosis::forks::Gap;
+use diagnosis::losses::{Loss, losses};
 use diagnosis::risk::{Degradation, Risk};
 use diagnosis::status::{Change, ClusterState, Finding, Level, NodeState, Subject, Verdict};
 use diagnosis::validator_status::{Stage, ValidatorSummary};
-use diagnosis::words::{capitalized, sentence};
+use diagnosis::words::capitalized;
 use diagnosis::{Facts, Readiness, diagnose, is_proven_able, is_proven_over};
-use duty::{DutyKind, Reason};
-use earnings::{self, Fee, FeeOutcome, PaidDuty, Proposal, Summary};
+use duty::DutyKind;
+use earnings::{Fee, Summary};
 use eth::{Slot, Spec};
 
+use self::blocks::{lost_fee, paid_blocks, seen_block};
 use super::message::{Alert, State, inert};
 
 /// How many seconds a problem must last before it is reported. Restarting a node takes less time than this, and so triggers no alert.
@@ -25,10 +30,6 @@ const DEBOUNCE_S: u64 = 20;
 
 /// A peer that has announced its shutdown may be offline for this many slots without an alert, if the cluster can spare it.
 const CLEAN_RESTART_SLOTS: u64 = 10;
-
-/// The number of slots from a missed block's slot until the alert about it. A block that was published can look missed if the local beacon
-/// node lags, and detecting that lag can take this long.
-const BLOCK_DOUBT_SLOTS: u64 = 5;
 
 const OWN_NODE: &str = "not_ready";
 const START: &str = "start";
@@ -192,7 +193,20 @@ fn make_inert(facts: &mut Facts) {
         .changes
         .iter_mut()
         .flat_map(|change| [&mut change.title, &mut change.author].into_iter().chain(&mut change.missing));
-    for text in operators.chain(facts.degradations.values_mut()).chain(of_changes) {
+    let away = facts.blocks.iter_mut().filter_map(|block| block.away.as_mut());
+    let away_before = facts.failures.iter_mut().filter_map(|failure| match &mut failure.fault {
+        Fault::Missed(Miss::NodesAway(names)) => Some(names),
+        _ => None,
+    });
+    let refusals = facts.fork_gaps.iter_mut().filter_map(|gap| match gap {
+        Gap::BuilderRefusesPreferences(.., reason) | Gap::BeaconNodeRefusesPreferences(_, reason) => {
+            Some(reason)
+        }
+        _ => None,
+    });
+
+    let of_duties = away.chain(away_before).chain(refusals);
+    for text in operators.chain(facts.degradations.values_mut()).chain(of_changes).chain(of_duties) {
         *text = inert(text);
     }
 }
@@ -391,22 +405,6 @@ fn is_of_missed_block(failure: &Finding, facts: &Facts) -> bool {
     })
 }
 
-/// Returns the help text for a missed block: the cause and next step of each failure in that slot. The advice to acknowledge the failures
-/// with `phalanx status --dismiss` appears only once, at the end.
-fn help_for_block(slot: Slot, facts: &Facts) -> Option<String> {
-    let mut failures = remembered(facts);
-    failures.retain(|finding| finding.failed_slot == Some(slot));
-    if failures.first()?.key != Subject::Loss(DutyKind::Proposer) {
-        return None;
-    }
-
-    let last = failures.pop()?;
-    let earlier = failures
-        .iter()
-        .map(|finding| format!("{} {} ", finding.cause, sentence(&finding.action.to_string())));
-    Some(earlier.chain([last.help]).collect())
-}
-
 fn lasting_loss(loss: Loss) -> Concern {
     let Finding { key, level, title, help, .. } = of_loss(&loss);
     Concern::new(key.name(), level, &title, &help, &format!("{} are succeeding again", loss.rule.what))
@@ -438,95 +436,6 @@ fn approval((change, task): (&Change, &Finding)) -> Concern {
 
 /// Builds the alert for a proposed or missed block. The node can learn of the block from its own duties or from the beacon node's rewards
 /// data. Both produce the same alert key, so only the first is reported.
-fn block(slot: u64, is_missed: bool, details: String) -> Alert {
-    let (outcome, level) = if is_missed { ("missed", Level::Poor) } else { ("proposed", Level::Good) };
-    let title = format!("Block {outcome} in slot {slot}");
-    Alert { key: format!("block/{slot}/{outcome}"), state: State::Event, level, title, help: details }
-}
-
-fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
-    let (level, what) = match fee.outcome {
-        FeeOutcome::Paid | FeeOutcome::Unknown => return None,
-        FeeOutcome::Underpaid => (Level::Poor, "paid less than expected"),
-        FeeOutcome::Missing => (Level::Poor, "paid no fees"),
-        FeeOutcome::Diverted => (Level::Wrong, "did not pay the fee recipient"),
-    };
-    let text = Fee { leader: fee.leader.as_deref().map(inert), ..fee.clone() }.text();
-    let mut alert = Alert {
-        key: format!("fee/{}", fee.slot),
-        state: State::Event,
-        level,
-        title: format!("The block in slot {} {what}", fee.slot),
-        help: format!("{text} {}", fee.advice()),
-    };
-    if fee.is_promise_broken()
-        && let Some(builder) = &fee.builder
-    {
-        alert.title = format!("Builder {builder} did not pay what it promised for slot {}", fee.slot);
-        // An honest builder withholds its payload if the block is late, so a missing payload proves no bad faith.
-        if fee.is_trust_broken() && fee.outcome == FeeOutcome::Underpaid {
-            alert.level = Level::Wrong;
-        }
-    }
-    Some((fee.time, alert))
-}
-
-fn paid_blocks(summary: &Summary, facts: &Facts) -> Vec<(u64, Alert)> {
-    let alert = |proposal: &Proposal| {
-        let eth = |gwei| eth_cut(gwei, 4);
-        let mut details = Vec::new();
-        let loss =
-            summary.losses.iter().find(|loss| loss.duty == PaidDuty::Block && loss.slot == proposal.slot);
-        let is_in_outage =
-            facts.blocks.iter().any(|block| block.slot.0 == proposal.slot && block.is_in_outage);
-        let why =
-            loss.map(|loss| if is_in_outage { TOO_FEW_NODES } else { earnings::reason_text(&loss.reason) });
-        if proposal.is_missed {
-            let help = if is_in_outage { None } else { help_for_block(Slot(proposal.slot), facts) };
-            details.extend(help.or(why.map(sentence)));
-        }
-        details.extend(
-            proposal
-                .consensus_gwei
-                .map(|gwei| format!("Validator {} earned {} ETH.", proposal.validator, eth(gwei))),
-        );
-        let about = if proposal.is_execution_estimated { "an estimated " } else { "" };
-        let fees = proposal.execution_gwei.filter(|_| !proposal.is_missed);
-        details
-            .extend(fees.map(|gwei| format!("The fee recipient should receive {about}{} ETH.", eth(gwei))));
-        (proposal.time, block(proposal.slot, proposal.is_missed, details.join(" ")))
-    };
-    summary.proposals.iter().map(alert).collect()
-}
-
-/// Builds the "Block proposed" or "Block missed" alert from this node's own record of the duty. Returns the alert with the slot's start as
-/// a Unix time, or `None` if there is nothing to report yet.
-///
-/// A missed block is reported once its cause is known and `BLOCK_DOUBT_SLOTS` have passed, because a lagging beacon node can make a block
-/// look missed.
-///
-/// A proposed block is normally reported by `paid_blocks`, once its reward is known. In case the reward never arrives, this function
-/// reports the block after the following epoch has ended. Both alerts have the same identifier, so only one is sent.
-fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
-    let is_missed = tally.succeeded < tally.expected;
-    let details = match is_missed {
-        true if tally.is_unknown || tally.reason == Some(Reason::StartedLate) => return None,
-        true if slot.0 < tally.slot.0 + BLOCK_DOUBT_SLOTS => return None,
-        true if tally.is_in_outage => TOO_FEW_NODES.to_owned(),
-        true => {
-            let cause = cause(tally, DutyKind::Proposer)?;
-            format!(
-                "{} Run `phalanx replay --missed` to see each step.",
-                help_for_block(tally.slot, facts).unwrap_or(cause)
-            )
-        }
-        false if spec.epoch_of(*slot).0 < spec.epoch_of(tally.slot).0 + 2 => return None,
-        false => "The beacon node did not report the reward.".to_owned(),
-    };
-    let time = spec.genesis.genesis_time + tally.slot.0 * spec.slot_duration_ms / 1_000;
-    Some((time, block(tally.slot.0, is_missed, details)))
-}
-
 impl Situation<'_> {
     /// Whether the validator's status on chain (its `stage`) deserves an alert. A status that results from the operator's own deposit or
     /// exit does not. Neither does a slashing, which has its own alert.
@@ -557,46 +466,4 @@ pub(super) fn new_stage(validators: &[&ValidatorSummary]) -> Option<Alert> {
         title: format!("{subject} now {}", first.stage.label()),
         help: "Run `phalanx validators` to see what happens next, and when.".to_owned(),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_diverted_fee_is_an_alert_that_names_the_leader_and_a_paid_one_is_none() {
-        let paid = Fee {
-            slot: 7,
-            outcome: FeeOutcome::Paid,
-            leader: Some("operator 2".to_owned()),
-            ..Fee::default()
-        };
-        assert!(lost_fee(&paid).is_none());
-        let (_, alert) = lost_fee(&Fee { outcome: FeeOutcome::Diverted, ..paid }).expect("an alert");
-        assert_eq!((&*alert.key, alert.level), ("fee/7", Level::Wrong));
-        assert!(alert.help.contains("The block was chosen by operator 2."), "{}", alert.help);
-    }
-
-    #[test]
-    fn a_broken_promise_is_an_alert_that_names_the_builder_and_the_fix() {
-        for (outcome, paid_gwei, level) in [
-            (FeeOutcome::Underpaid, 29, Level::Wrong),
-            (FeeOutcome::Underpaid, 30, Level::Poor),
-            (FeeOutcome::Missing, 0, Level::Poor),
-        ] {
-            let fee = Fee {
-                slot: 7,
-                outcome,
-                builder: Some("relay.example".to_owned()),
-                promised_gwei: Some(50),
-                trusted_gwei: Some(30),
-                promise_paid_gwei: Some(paid_gwei),
-                ..Fee::default()
-            };
-            let (_, alert) = lost_fee(&fee).expect("an alert");
-            assert_eq!((&*alert.key, alert.level), ("fee/7", level));
-            assert_eq!(alert.title, "Builder relay.example did not pay what it promised for slot 7");
-            assert!(alert.help.contains("`phalanx suggest builders` to lower your trust"), "{}", alert.help);
-        }
-    }
 }

@@ -155,6 +155,31 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
 }
 
 #[tokio::test]
+async fn a_beacon_nodes_refusal_of_preferences_is_reported_until_it_accepts_some() {
+    let (chain, _) = chain_of_gloas(|_, number| match number {
+        1 => (StatusCode::BAD_REQUEST, axum::Json(json!({ "code": 400, "message": "unknown root" })))
+            .into_response(),
+        _ => StatusCode::OK.into_response(),
+    })
+    .await;
+
+    for (ahead, expected) in [(8, Some("unknown root")), (9, None)] {
+        let proposal_slot = Slot(current_slot(&chain).0 + ahead);
+        let message = ProposerPreferences { proposal_slot, ..Default::default() };
+        let signed = [SignedProposerPreferences { message, ..Default::default() }];
+        let submitted = chain.submit_preferences(Fork::Gloas, &[KEYS[0].into()], &signed).await;
+        assert_eq!(submitted.is_ok(), expected.is_none());
+
+        let reason =
+            chain.config.status.read(diagnosis::Observations::fork_gaps).pop().map(|gap| match gap {
+                diagnosis::forks::Gap::BeaconNodeRefusesPreferences(_, reason) => reason,
+                other => panic!("{other:?}"),
+            });
+        assert_eq!(reason.as_deref(), expected);
+    }
+}
+
+#[tokio::test]
 async fn resent_preferences_name_the_fork_of_their_slots() {
     let (sent, versions) = std::sync::mpsc::channel();
     let note = move |headers: axum::http::HeaderMap| async move {

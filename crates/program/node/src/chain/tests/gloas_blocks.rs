@@ -8,7 +8,7 @@ use eth::containers::minimal::gloas::BeaconBlock;
 use eth::{BuilderConfig, BuilderRequestAuth, Container, SignatureBytes, SignedBuilderRequestAuth};
 
 use super::*;
-use crate::chain::gloas_block::Bids;
+use crate::chain::gloas_block::{Bids, bids_timeout};
 
 const SLOT: Slot = Slot(5);
 const TRUSTED_GWEI: u64 = 70;
@@ -142,6 +142,76 @@ async fn a_beacon_node_that_uses_the_builders_whole_second_keeps_its_bid() {
     };
     let chosen = chain.produce_with_fallback(SLOT, with_builders, without_builders).await;
     assert_eq!(chosen.expect("a block").1, Bids::Considered);
+}
+
+#[test]
+fn the_wait_for_bids_outlasts_nimbus_unless_the_request_is_late() {
+    let spec = Spec::local(eth::Preset::Mainnet, genesis(), 12_000, Fork::LATEST);
+    let timeout_ms =
+        |ms| bids_timeout(&spec, SLOT, duty::Time(spec.slot_start_ns(SLOT)).plus_ms(ms)).as_millis();
+    assert_eq!([0, 200, 500, 800, 5_000].map(timeout_ms), [1_800, 1_800, 1_500, 1_200, 1_200]);
+}
+
+fn signed_request(builder: &Builder, slot: Slot) -> SignedBuilderRequestAuth {
+    let message = BuilderRequestAuth { data: builder.data.clone().try_into().expect("it is short"), slot };
+    SignedBuilderRequestAuth { message, signature: SignatureBytes::ZERO }
+}
+
+#[tokio::test]
+async fn a_block_waits_for_a_late_request_to_a_builder_unless_the_last_one_never_came() {
+    let chain = chain_of(Fork::Gloas, Router::new()).await;
+    chain.config.builders.list.send_replace(BuilderList { timestamp: 1, builders: vec![listed()] });
+    let [first, second, third] = [100, 101, 102].map(|ahead| Slot(chain.current_slot().0 + ahead));
+    let sign = |slot| chain.submit_builder_requests(Fork::Gloas, &[], &[signed_request(&listed(), slot)]);
+
+    chain.await_builder_requests(first).await;
+    assert!(futures::poll!(std::pin::pin!(chain.await_builder_requests(second))).is_ready());
+
+    sign(second);
+    let mut waiting = std::pin::pin!(chain.await_builder_requests(third));
+    assert!(futures::poll!(waiting.as_mut()).is_pending());
+    sign(third);
+    assert!(futures::poll!(waiting).is_ready());
+}
+
+#[tokio::test]
+async fn a_trusted_builder_gets_no_limit_and_a_refusal_is_reported_without_secrets() {
+    let refusing = Builder {
+        url: "http://me:secret@127.0.0.1:1".to_owned(),
+        data: b"other".to_vec(),
+        trusted_gwei: 0,
+        ..listed()
+    };
+    let (sent, mut limits) = mpsc::channel(8);
+    let refuse = async move |axum::Json(entries): axum::Json<Vec<eth::BuilderPreferencesEntry>>| {
+        sent.send(Vec::from_iter(entries.iter().map(|entry| entry.max_execution_payment)))
+            .await
+            .expect("the test waits");
+        let failure = json!({ "index": entries.len() - 1, "message": "me:secret@127.0.0.1 is not allowed" });
+        (
+            StatusCode::BAD_REQUEST,
+            axum::Json(json!({ "code": 400, "message": "failed", "failures": [failure] })),
+        )
+    };
+    let routes = Router::new()
+        .route("/eth/v1/beacon/genesis", get(async || axum::Json(json!({ "data": genesis() }))))
+        .route("/eth/v1/validator/builder_preferences", post(refuse));
+    let chain = with_short_slots(chain_of(Fork::Gloas, routes).await);
+    let builders = vec![listed(), refusing];
+    let slot = Slot(chain.current_slot().0 + 1_000_000);
+    let requests: Vec<_> = builders.iter().map(|builder| signed_request(builder, slot)).collect();
+    chain.config.builders.list.send_replace(BuilderList { timestamp: 1, builders });
+
+    chain.submit_builder_requests(Fork::Gloas, &[KEYS[0].into(); 2], &requests);
+    assert_eq!(limits.recv().await, Some(vec![u64::MAX, 0]));
+    assert_eq!(limits.recv().await, Some(vec![0]), "only the refused one is repeated");
+
+    let gaps = || chain.config.status.read(diagnosis::Observations::fork_gaps);
+    until(async || !gaps().is_empty()).await;
+    let [diagnosis::forks::Gap::BuilderRefusesPreferences(name, _, reason)] = &gaps()[..] else {
+        panic!("{:?}", gaps())
+    };
+    assert_eq!((name.as_str(), reason.as_str()), ("other", "…:…@127.0.0.1 is not allowed"));
 }
 
 #[tokio::test]

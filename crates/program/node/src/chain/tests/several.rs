@@ -302,6 +302,37 @@ async fn a_hung_beacon_node_does_not_keep_the_others_from_being_reminded_of_fee_
 }
 
 #[tokio::test]
+async fn a_beacon_node_that_is_back_learns_the_fee_recipient_despite_a_backoff_and_before_the_block() {
+    let is_up = Arc::new(std::sync::atomic::AtomicBool::new(false));
+    let endpoint = Endpoint::start({
+        let is_up = Arc::clone(&is_up);
+        move |path| match is_up.load(std::sync::atomic::Ordering::SeqCst) {
+            true => sound(path),
+            false => Some((StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "30")]).into_response()),
+        }
+    })
+    .await;
+    let chain = chain_over([&endpoint], 0);
+    chain.add_indices([(ValidatorIndex(1), KEYS[0])]);
+    let mut backing_off = JoinSet::new();
+    backing_off.spawn({
+        let chain = chain.clone();
+        async move { chain.send_fee_recipients().await }
+    });
+    until(async || chain.may_lack_fees(0)).await;
+    is_up.store(true, std::sync::atomic::Ordering::SeqCst);
+
+    let failed = endpoint.count(FEES);
+    chain.remind_before_block(None, Slot(5), &KEYS[0]).await;
+    until(async || endpoint.count(FEES) == failed + 1).await;
+
+    chain.remind_of_fee_recipients();
+    until(async || !chain.may_lack_fees(0)).await;
+    chain.remind_before_block(None, Slot(5), &KEYS[0]).await;
+    assert_eq!(endpoint.count(FEES), failed + 2, "a beacon node that has them is not told again");
+}
+
+#[tokio::test]
 async fn a_beacon_node_is_reminded_also_in_slots_without_a_block() {
     let endpoint = Endpoint::start(sound).await;
     let chain = with_short_slots(chain_over([&endpoint], 0));

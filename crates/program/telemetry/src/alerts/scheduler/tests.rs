@@ -355,6 +355,22 @@ fn a_node_whose_beacon_node_lags_does_not_call_the_duties_of_its_peers_missed() 
 }
 
 #[test]
+fn a_missed_block_names_who_was_away_or_the_relay() {
+    let mut node = Node::new();
+    let away = Some("operator 1 and operator 2".to_owned());
+    node.facts.blocks = vec![Tally { is_in_outage: true, away, ..missed_block() }];
+    assert_eq!(node.run(100), ["Block missed in slot 1000"]);
+    assert!(node.last_text().contains("operator 1 and operator 2 did not respond"), "{}", node.last_text());
+
+    let steps = diagnosis::BlockSteps { needs_relay: true, published_ms: Some(900), ..Default::default() };
+    let (slot, steps) = (1_005, Some(steps));
+    node.earnings.proposals =
+        vec![Proposal { slot, time: 12 * slot, is_missed: true, steps, ..Proposal::default() }];
+    assert_eq!(node.run(9_000), ["Block missed in slot 1005"]);
+    assert!(node.last_text().contains("the MEV relay did not get it on chain"), "{}", node.last_text());
+}
+
+#[test]
 fn a_block_is_reported_once_with_its_reason_or_its_reward() {
     let mut node = Node::new();
     node.facts.blocks = vec![tally(1_001, 1), missed_block()];
