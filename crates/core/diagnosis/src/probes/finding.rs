@@ -20,7 +20,7 @@ impl Finding {
     }
 
     pub(super) fn of_fork(advice: &Advice) -> Finding {
-        let finding = Finding::probed("forks", Level::Poor, &advice.cause).with_step(advice.step.clone());
+        let finding = Finding::probed("next fork", Level::Poor, &advice.cause).with_step(advice.step.clone());
         Finding { key: Subject::ForkReadiness, topic: Topic::Forks, help: advice.sentences(), ..finding }
     }
 

@@ -161,7 +161,8 @@ fn a_block_that_is_lost_in_an_outage_names_the_outage() -> Result<(), String> {
 
     let problems = trial.cluster.verdict(0).problems;
     let lost = problems.iter().find(|finding| finding.key == LOST_BLOCK).ok_or("the block is forgotten")?;
-    assert_eq!(lost.cause, "Too few nodes were online.");
+    let away = "operator 2 (cleo, key-2) and operator 3 (dana, key-3)";
+    assert_eq!(lost.cause, format!("Too few nodes were online: {away} did not respond or could not sign."));
     Ok(())
 }
 

@@ -6,11 +6,15 @@ use eth::{CommitteeIndex, SignatureBytes, SingleAttestation, Slot, ValidatorInde
 use sim::world::client::{Client, ClientAction};
 use sim::world::{Settings, World, attesting, proposing};
 
-/// What became of what the client handed in; of the head it may think what it likes.
+/// What became of what the client handed in; of the head and its proposer messages it may think what it likes.
 fn results(world: &World, node: usize) -> Vec<Result<(), Reason>> {
     let received = world.nodes[node].received.iter();
-    let agreed = received
-        .filter(|(what, _)| !matches!(what, ClientAction::SyncMessages(_) | ClientAction::Preferences(_)));
+    let agreed = received.filter(|(what, _)| {
+        !matches!(
+            what,
+            ClientAction::SyncMessages(_) | ClientAction::Preferences(_) | ClientAction::BuilderRequests(_)
+        )
+    });
     agreed.flat_map(|(_, items)| items.clone()).collect()
 }
 

@@ -129,7 +129,7 @@ fn empty_slots_cost_no_duty_if_the_cluster_agrees_on_the_searched_head() {
         if was_current {
             follow(&mut node, 83, |node| searched(node, head, None));
         } else {
-            node.step(Input::BlocksSearched(None));
+            follow(&mut node, 81, |_| Input::BlocksSearched(None));
         }
 
         let voted = crate::node::data(&node.vote(slot, 0)).beacon_block_root;

@@ -48,7 +48,7 @@ fn each_component_counts_for_the_readiness() {
     for change in unmet {
         let found = scheduled(change);
         found.assert(READINESS, POOR, "not ready");
-        let finding = found.get("forks").expect("the cause is named");
+        let finding = found.get("next fork").expect("the cause is named");
         assert!(finding.key == Subject::ForkReadiness && finding.help.ends_with('.'), "{finding:?}");
     }
 }
@@ -62,7 +62,7 @@ fn a_missed_announcement_is_not_ready() {
         genesis.genesis_fork_version = mainnet.genesis_fork_version;
     });
     found.assert(READINESS, POOR, "not ready");
-    found.assert("forks", POOR, "announced date");
+    found.assert("next fork", POOR, "announced date");
 }
 
 #[test]
@@ -84,16 +84,16 @@ fn a_gap_is_named_only_where_it_applies_and_not_twice() {
     ];
     for change in quiet {
         let found = scheduled(change);
-        assert_eq!([found.level("forks"), found.level(READINESS)], [None, GOOD]);
+        assert_eq!([found.level("next fork"), found.level(READINESS)], [None, GOOD]);
     }
 
-    assert_eq!(after(|probes| probes.builders.is_on = true).level("forks"), None, "the fork has no date");
+    assert_eq!(after(|probes| probes.builders.is_on = true).level("next fork"), None, "the fork has no date");
     assert_eq!(
-        after(|probes| probes.member().signers.all.clear()).level("forks"),
+        after(|probes| probes.member().signers.all.clear()).level("next fork"),
         None,
         "the fork has no date"
     );
-    scheduled(|probes| probes.member().signers.all.clear()).assert("forks", POOR, "validator client");
+    scheduled(|probes| probes.member().signers.all.clear()).assert("next fork", POOR, "validator client");
 
     let gap = Gap::NoExecutionClient;
     for (cause, level) in [(crate::words::sentence(&gap.advice().cause), None), ("Another.".to_owned(), POOR)]
@@ -102,7 +102,7 @@ fn a_gap_is_named_only_where_it_applies_and_not_twice() {
             probes.member().execution_gap = Some(gap.clone());
             probes.node().status.verdict.problems.push(Finding { cause, ..Finding::default() });
         });
-        assert_eq!(found.level("forks"), level);
+        assert_eq!(found.level("next fork"), level);
     }
 }
 
