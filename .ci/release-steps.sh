@@ -44,8 +44,8 @@ declare -A inputs=(
   [mutants]="$program_and_tests xtask .ci/mutants"
 )
 
-# The previous release, 0.8.0.
-released_commit=5988985f
+# The previous release, 0.9.0.
+released_commit=444451d2a
 
 # Every run of `cargo xtask dist` empties its directory, so the steps test a copy of the packages.
 packed=target/checked-packages
@@ -261,10 +261,11 @@ step_installs() {
   .ci/in-wall-time target/installed/bin/phalanx devnet --signer own --slots 6
 }
 
+# The previous release does not know Heze. Its nodes upgrade in turn under Gloas, and then cross the fork.
 step_upgrade() {
   packages
   cargo install --locked --git "file://$PWD" --rev "$(git rev-parse $released_commit)" --root target/released phalanx
-  OLD=target/released/bin/phalanx PHALANX=$packed_program STEPS=upgrade bash e2e/network/life.sh
+  OLD=target/released/bin/phalanx PHALANX=$packed_program FORK=gloas@0,heze@30 STEPS='upgrade fork' bash e2e/network/life.sh
 }
 
 step_manual() { bash .ci/manual; }

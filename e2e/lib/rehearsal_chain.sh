@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# The chain of `phalanx rehearsal`, for machines.sh.
+# The chain of `phalanx rehearsal`, for machines.sh. FORK is its schedule, such as gloas@0,heze@40.
 chain=10.77.0.100:5052
 slot=${SLOT:-4} epoch_slots=4
 epoch=$((epoch_slots * slot))
@@ -11,7 +11,7 @@ rehearsal() { (on_hub "$phalanx" rehearsal "$@" --address "$chain"); }
 start_chain() {
   local pace=(--slot-ms $((slot * 1000)))
   if [ -z "${SLOT:-}" ] && [ -n "${pace_factor:-}" ]; then pace=(--pace-factor "$pace_factor"); fi
-  on_hub "$phalanx" rehearsal chain "${pace[@]}" --address "$chain" >"$dir/hub/log" 2>&1 &
+  on_hub "$phalanx" rehearsal chain "${pace[@]}" ${FORK:+--fork "$FORK"} --address "$chain" >"$dir/hub/log" 2>&1 &
   wait_for 30 "the chain" grep -qs "http://" "$dir/hub/log"
 
   if [ "${pace[0]}" = --pace-factor ]; then

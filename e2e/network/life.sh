@@ -3,8 +3,9 @@
 # shellcheck source=../lib/machines.sh
 . "$(dirname "$(realpath "$0")")/../lib/machines.sh"
 
+[ -z "${site:-}" ] || [ -z "${FORK:-}" ] || { echo "FORK is for the rehearsal's chain. The real chain takes GLOAS" >&2; exit 2; }
 # Only the real chain has blobs, and balances that Phalanx has not computed itself.
-all_steps="fee-recipient ${site:+check earnings blobs new-shares }validators restore replace upgrade consolidation exit"
+all_steps="fee-recipient ${site:+check earnings blobs new-shares }validators restore replace upgrade ${FORK:+fork }consolidation exit"
 # shellcheck source=../lib/life/steps.sh
 . "$e2e/lib/life/steps.sh"
 
@@ -71,6 +72,18 @@ step_check() {
     node_shows "$i" status '.verdict.troubles == []' || { look "$i" status >&2; exit 1; }
     if tail -n "+$((logged[i] + 1))" "$dir/$i/log" | grep -E ' (WARN|ERROR) ' >&2; then exit 1; fi
   done
+}
+
+# The steps before this one run under the older fork, and this one takes the cluster into the last fork of FORK.
+step_fork() {
+  local first_slot=$((${FORK##*@} * epoch_slots))
+  if has_come $((first_slot - 2 * epoch_slots)); then
+    echo "the earlier steps took until slot $(present_slot): schedule ${FORK##*,} later" >&2
+    exit 1
+  fi
+  wait_for $(((first_slot - $(present_slot)) * slot + 2 * epoch)) "the fork" has_come "$first_slot"
+  a_block_pays
+  all_are_able
 }
 
 step_earnings() { (on "${cluster[1]}" python3 -B "$e2e/clients/earnings.py" "$phalanx" .charon "$judging" 2); }
