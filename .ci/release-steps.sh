@@ -151,10 +151,10 @@ step_devnets() {
   build
   devnet --ceremony --signer own --slots 10
   devnet --signer web3signer --slots 8 --pace-factor 2
-  devnet --fork gloas@1 --slots-per-epoch 4 --slots 10 --signer own --pace-factor 2
+  devnet --fork gloas@1,heze@2 --slots-per-epoch 4 --slots 10 --signer own --pace-factor 2
   devnet --signer mixed --validators 16 --round-trip-ms 80 --uplink-mbit 25 --blobs 6 --slots 6
-  # Each node leads in one of four slots, and a peer has to publish the block of node 0.
-  devnet --signer own --beacon-fault 0=keeps-blocks --blobs 6 --slots 4
+  # Each node leads in one of four slots, and a peer has to publish the block of node 0. Before Gloas, that needs the full block.
+  devnet --signer own --fork fulu@0 --beacon-fault 0=keeps-blocks --blobs 6 --slots 4
   # The commands of the runs with real clients.
   PROFILE=dev OURS=4 .ci/in-wall-time bash e2e/clients/check.sh
 }
@@ -171,7 +171,7 @@ step_lapses() {
   local lapse cluster=(--signer own --validators 8 --builder --slots-per-epoch 4 --slots 9 --slot-ms 12000 --kill 3@1)
   build
   for lapse in lost late refused cut empty; do
-    devnet "${cluster[@]}" --beacon-fault "0=first-$lapse@3"
+    devnet "${cluster[@]}" --beacon-fault "0=first-$lapse@3" --fork fulu@0
     devnet "${cluster[@]}" --beacon-fault "0=first-$lapse@5" --fork gloas@1
   done
 

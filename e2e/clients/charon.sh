@@ -40,6 +40,8 @@ course() { # RUN FLAGS…
   shift
   # Charon's deadlines are parts of a slot, and the devnet's usual slots are too short for them.
   [[ ${EXTRA:-} = *--slot-ms* || ${EXTRA:-} = *--pace-factor* ]] || set -- "$@" --slot-ms "${slot_ms:-6000}"
+  # From Gloas on, the two programs cannot share a cluster.
+  [[ ${EXTRA:-} = *--fork* ]] || set -- "$@" --fork fulu@0
   printf '\n== %s\n' "$run"
   "$phalanx" devnet --preset mainnet --slots-per-epoch "$epoch" --validators "$validators" --slots "$slots" \
     --one-subcommittee-from "$several" --dir "$dir/$run" "${extra[@]}" "$@" || failed+=("$run")

@@ -16,6 +16,8 @@ from contextlib import suppress
 from pathlib import Path
 
 ROUNDS = 3
+# Both releases have to support the fork.
+FORK = "fulu@0"
 USUAL = (
     "--signer own --validators 64 --slots 16 --slot-ms 3000 --round-trip-ms 80 --uplink-mbit 25 --build-ms 300 --payload-kib 100 "
     "--head-spread-ms 200"
@@ -45,6 +47,7 @@ def measure(chain: Path, program: Path, flags: str) -> dict[str, float]:
         str(chain),
         "devnet",
         "--json",
+        f"--fork={FORK}",
         *USUAL.split(),
         *flags.split(),
         "--foreign",
