@@ -71,7 +71,7 @@ pub(crate) struct SearchProgress {
     considered_in: Option<Slot>,
     requested_in: Option<Slot>,
     searched: Option<Searched>,
-    /// The block that the cluster's latest decision builds on or votes for.
+    /// The parent of the latest block that the cluster has decided.
     agreed_head: Option<Root>,
 }
 
@@ -156,8 +156,8 @@ impl SearchProgress {
         self.agreed_head = Some(head);
     }
 
-    /// Whether all but the latest blocks have been searched. An older head counts if the cluster has agreed on it: a threshold of nodes
-    /// then sign only if all their beacon nodes show the same empty slots.
+    /// Whether all but the latest blocks have been searched. An older head counts if the cluster's own block builds on it. A block cannot
+    /// wait for the next one, whereas no attestation is included before then anyway.
     pub(crate) fn is_current(&self, slot: Slot) -> bool {
         let Some(searched) = self.searched else { return false };
         let confirmed_in = searched.plausible_in.filter(|_| self.agreed_head == Some(searched.head));

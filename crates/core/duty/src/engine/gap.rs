@@ -7,7 +7,8 @@ use qbft::PeerIndex;
 use super::{Engine, Job, MAX_JOBS};
 use crate::gap::GapCheck;
 use crate::{
-    DoppelgangerEnd, Duty, DutyKind, EngineEvent, GapWait, Output, Partial, SearchResult, Sighting, Verify,
+    Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, GapWait, Output, Partial, SearchResult, Sighting,
+    Verify,
 };
 
 impl Engine {
@@ -25,8 +26,8 @@ impl Engine {
         let (slot, epoch) = (self.slot_at(self.now), self.current_epoch());
         let gap = self.gap.as_mut()?;
         let decided = self.duties.agreement(&duty).and_then(|agreement| agreement.decision());
-        if let Some(head) = decided.and_then(|content| content.basis()) {
-            self.search.note_agreed_head(head);
+        if let Some(Content::Proposer { proposal, .. }) = decided {
+            self.search.note_agreed_head(proposal.parent_root());
         }
 
         let wait = gap.wait(self.window.spec().epoch_of(duty.slot), epoch, self.search.is_current(slot));

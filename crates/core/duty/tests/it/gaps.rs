@@ -1,9 +1,13 @@
 //! The gap check: a node that has not attested for two epochs makes sure that nobody else has taken over.
 
-use duty::{EngineEvent, GapWait, IncludedAttestation, Input, Output, Reason, SearchResult};
+use duty::{
+    Content, EngineEvent, GapWait, IncludedAttestation, Input, Output, Reason, SearchResult, Signed, Value,
+};
 use eth::{Epoch, Root, Slot};
-use sim::world::attesting;
-use sim::world::chain::validator_index;
+use sim::world::beacon::value;
+use sim::world::chain::{FEE_RECIPIENT, validator_index};
+use sim::world::fake::group_sign;
+use sim::world::{attesting, proposing};
 
 use crate::doppelganger::attests;
 use crate::node::{Node, Outputs, settings};
@@ -113,16 +117,25 @@ fn a_beacon_node_that_serves_no_blocks_or_only_old_ones_delays_signing_by_two_ep
     }
 }
 
+/// Returns the cluster's block of the slot, and its parent.
+fn block_of(node: &Node, slot: u64) -> (Value, Root) {
+    let (slot, parent) = (Slot(slot), Root([5; 32]));
+    let key = node.chain.proposer(slot).expect("one proposes in every fourth slot").key;
+    let reveal =
+        group_sign(&key, Signed::Randao { epoch: node.spec.epoch_of(slot) }.signing_root(&node.spec));
+    let proposal = node.chain.block(slot, reveal, parent, FEE_RECIPIENT).into();
+    (value(Content::Proposer { key, proposal }), parent)
+}
+
 #[test]
-fn empty_slots_cost_no_duty_if_the_cluster_agrees_on_the_searched_head() {
+fn empty_slots_cost_no_block_that_builds_on_the_searched_head() {
     // The search is up to date in slot 83, or only begins later.
-    for (was_current, head, slot, is_agreed, is_due) in [
-        (true, 82, 90, true, true),
-        (true, 82, 90, false, false),
-        (true, 82, 95, true, false),
-        (false, 80, 86, true, true),
-        (false, 80, 86, false, false),
-        (false, 79, 86, true, false),
+    for (was_current, head, slot, is_parent, is_due) in [
+        (true, 82, 88, true, true),
+        (true, 82, 88, false, false),
+        (true, 82, 92, true, false),
+        (false, 80, 84, true, true),
+        (false, 79, 84, true, false),
     ] {
         let (mut node, _) = returning(None);
         node.resolve(11);
@@ -132,13 +145,25 @@ fn empty_slots_cost_no_duty_if_the_cluster_agrees_on_the_searched_head() {
             follow(&mut node, 81, |_| Input::BlocksSearched(None));
         }
 
-        let voted = crate::node::data(&node.vote(slot, 0)).beacon_block_root;
-        let root = if is_agreed { voted } else { Root([9; 32]) };
+        let (block, parent) = block_of(&node, slot);
+        let root = if is_parent { parent } else { Root([9; 32]) };
         let result =
             SearchResult { since: Slot(72), head: root, head_slot: Slot(head), attestations: Vec::new() };
         follow(&mut node, slot, |_| Input::BlocksSearched(Some(result.clone())));
-        assert_eq!(is_permitted(&mut node, slot), is_due, "head {head} in slot {slot}, agreed: {is_agreed}");
+
+        let permits = node.decided(proposing(slot), &block).permits().len();
+        assert_eq!(permits == 1, is_due, "head {head} in slot {slot}, parent: {is_parent}");
     }
+}
+
+#[test]
+fn an_attestation_for_an_old_head_waits_for_the_next_block() {
+    let (mut node, _) = returning(None);
+    follow(&mut node, 81, |_| Input::BlocksSearched(None));
+    let head = crate::node::data(&node.vote(86, 0)).beacon_block_root;
+    let result = SearchResult { since: Slot(72), head, head_slot: Slot(80), attestations: Vec::new() };
+    follow(&mut node, 86, |_| Input::BlocksSearched(Some(result.clone())));
+    assert!(!is_permitted(&mut node, 86));
 }
 
 #[test]
