@@ -95,15 +95,17 @@ impl Settings {
             self.warnings.push(format!("{setting} is ignored: {} does not exist", setting.value.display()));
             return Ok(());
         }
+        let is_excused =
+            setting.name == EXECUTION_NODE || self.can_skip_value(&setting.name, &setting.origin);
         if setting.name == "graffiti"
-            && let Some(why) = setting.value.to_str().and_then(node::graffiti_ambiguity)
+            && let Some(text) = setting.value.to_str()
+            && let Some(why) =
+                node::graffiti_ambiguity(text).or(node::graffiti_mistake(text).filter(|_| is_excused))
         {
             self.report_mistake(&setting.origin, format!("{setting} is ignored: {why}"));
             return Ok(());
         }
 
-        let is_excused =
-            setting.name == EXECUTION_NODE || self.can_skip_value(&setting.name, &setting.origin);
         let mut value = parsed(&flag, &setting.value);
         if is_of_directory && setting.name == "builder-urls" {
             value = value.and_then(usable_builders);

@@ -65,6 +65,11 @@ pub(crate) fn check(text: &str) -> Result<(), Error> {
     parse(text).map(drop)
 }
 
+/// Returns why the setting is invalid for any lock.
+pub fn graffiti_mistake(text: &str) -> Option<String> {
+    check(text).err().map(|error| error.to_string())
+}
+
 fn parse(text: &str) -> Result<Entries, Error> {
     let mut entries = Entries::default();
 

@@ -61,7 +61,7 @@ mod upstream;
 pub use beacon::server::TlsFiles;
 pub use config::{Config, OptionalRequests, SwitchKeyManager};
 pub use error::{Error, Failure};
-pub use graffiti::graffiti_ambiguity;
+pub use graffiti::{graffiti_ambiguity, graffiti_mistake};
 pub use keeper::child::{Child, Program};
 pub use keeper::openness::{UnconfinedReason, is_confined_as_root};
 pub use keeper::proposer_config::check_proposer_config;

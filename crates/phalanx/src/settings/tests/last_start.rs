@@ -113,15 +113,16 @@ fn a_plain_start_reuses_all_but_what_turns_a_protection_off() {
 }
 
 #[test]
-fn an_ambiguous_graffiti_is_a_mistake_that_does_not_stop_the_node() {
-    let node = Node::with(&[(names::CONFIGURATION, r#"graffiti = ["8=Bolt", "7=Acme"]"#)]);
-    let settings = node.up(&[A]);
-    assert_eq!(settings.text("graffiti"), None);
-    assert!(
-        settings.mistakes[0].contains("\"8\" is not a validator's public key"),
-        "{:?}",
-        settings.mistakes
-    );
+fn an_ambiguous_or_invalid_graffiti_is_a_mistake_that_does_not_stop_the_node() {
+    for (list, why) in [
+        (r#"["8=Bolt", "7=Acme"]"#, "\"8\" is not a validator's public key"),
+        (r#"["the first pool's name,the second pool's name"]"#, "limited to 32 bytes"),
+    ] {
+        let node = Node::with(&[(names::CONFIGURATION, &format!("graffiti = {list}"))]);
+        let settings = node.up(&[A]);
+        assert_eq!(settings.text("graffiti"), None);
+        assert!(settings.mistakes[0].contains(why), "{:?}", settings.mistakes);
+    }
 }
 
 #[test]
