@@ -87,6 +87,9 @@ impl Runtime {
             }
         };
         self.waiting.insert(id, response);
+
+        let Components { status, engine, spec, clock, .. } = &self.parts;
+        status.update(|state| state.note_input(&input, engine, clock.now(), spec));
         self.step(input);
     }
 
