@@ -269,6 +269,11 @@ impl Attempts {
     }
 }
 
+/// Returns the component and the task under which a builder's response to the cluster's preferences is kept.
+pub fn builder_preferences(builder: String) -> (Component, Work) {
+    (Component::Builder(builder), Work::Message("preferences".to_owned()))
+}
+
 fn write_kind<S: Serializer>(kind: &DutyKind, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(kind.name())
 }

@@ -110,7 +110,9 @@ pub(crate) struct ChainState {
     endpoints: Mutex<endpoints::Findings>,
     fetches: Mutex<fetch_log::FetchLog>,
     fees: fees::Fees,
-    refusals: refusals::Refusals,
+    passing_gaps: refusals::PassingGaps,
+    /// Whether the latest block request with builders hung.
+    did_bids_hang: std::sync::atomic::AtomicBool,
     client_evidence: Mutex<ClientEvidence>,
     pub(crate) progress: Arc<progress::Progress>,
     /// Receives the sightings of the cluster's validators. Set by [`ChainClient::watch`].

@@ -41,7 +41,10 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
 
     findings.extend(outdated_releases(facts));
     for gap in &facts.fork_gaps {
-        let finding = may_lose_fees(facts, gap.fork(next.fork), &gap.advice());
+        let finding = match gap {
+            Gap::GasScheduleUnshared(..) => off_gas_schedule(gap.advice()),
+            _ => may_lose_fees(facts, gap.fork(next.fork), &gap.advice()),
+        };
         let failure = facts
             .failures
             .iter()
@@ -81,6 +84,12 @@ fn outdated_releases(facts: &Facts) -> impl Iterator<Item = Finding> {
         );
         Some(finding.because(&format!("the Phalanx release of {operators} does not support {name}")))
     })
+}
+
+fn off_gas_schedule(Advice { cause, step }: Advice) -> Finding {
+    let title = "The cluster does not follow the network's gas limit";
+    let consequence = "Builders may not bid for its blocks.";
+    Finding::new(Subject::GasLimit, Level::Poor, title, consequence, step).because(&cause)
 }
 
 fn may_lose_fees(facts: &Facts, fork: Fork, advice: &Advice) -> Finding {

@@ -97,7 +97,7 @@ impl Gap {
                 format!(
                     "beacon node {beacon_node} could not register the next proposal with builder {name} ({reason})"
                 ),
-                "check the builder's URL and the data after its #, and that the beacon node may connect to that address",
+                "check that the builder is running, that its URL and the data after the # are right, and that the beacon node may connect to it",
             ),
             Gap::BeaconNodeUntested(name, response) => unknown(
                 &format!("beacon node {name} is ready for the fork: it {}", behaviour(*response)),

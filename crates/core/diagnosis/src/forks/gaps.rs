@@ -50,7 +50,8 @@ pub enum Grade {
     Unknown = 16,
 }
 
-/// A requirement of a fork that is unmet or could not be tested. Gaps appear in alerts, so they never contain text from a component's response.
+/// A requirement of a fork that is unmet or could not be tested. Gaps appear in alerts, so the only text from a component's response
+/// is the reason for a refusal, without URLs or secrets.
 ///
 /// Gaps revealed by real duties are stored on disk, so the variant names must not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use duty::{BeaconNodeId, Content, Duty, DutyKind, Engine, Time};
 use eth::{Fork, Proposal, Slot, Spec};
 
 use super::Observations;
-use crate::attempts::{Component, Fault, FeeLoss, LostBids, Work};
+use crate::attempts::{Component, Fault, FeeLoss, LostBids, Work, builder_preferences};
 use crate::beacon_nodes::next_step;
 use crate::history::Build;
 
@@ -94,8 +94,13 @@ impl Observations {
     ///
     /// A full payment clears the earlier fee failures of both `builder` and that node.
     pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
-        let builder =
-            builder.filter(|name| self.builders.configured.contains(name)).cloned().map(Component::Builder);
+        let builder = builder.filter(|name| self.builders.configured.contains(name)).cloned();
+        // Its bid has won, whatever it said about the preferences.
+        if let Some((component, work)) = builder.clone().map(builder_preferences) {
+            self.attempts.note(component, work, slot, None);
+        }
+
+        let builder = builder.map(Component::Builder);
         let author =
             self.history.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(|steps| steps.author);
         let author =

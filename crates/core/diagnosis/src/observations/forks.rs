@@ -20,6 +20,8 @@ pub enum ForkTest {
     BeaconNode(usize),
     /// Whether the beacon node with this index accepts the real proposer preferences. It has a result only after a refusal.
     Preferences(usize),
+    /// Whether the cluster signs the gas limit that the network has scheduled. It has a result only after a failure.
+    GasLimit,
     /// Tests whether the public keys that the cluster has configured for its builders belong to builders registered on chain.
     BuilderKeys,
     BuildersRespond,
@@ -39,7 +41,7 @@ impl ForkTest {
                 );
             }
             ForkTest::RemoteSigner(_) => "a remote signer",
-            ForkTest::BeaconNode(_) | ForkTest::Preferences(_) => "a beacon node",
+            ForkTest::BeaconNode(_) | ForkTest::Preferences(_) | ForkTest::GasLimit => "a beacon node",
             ForkTest::BuilderKeys | ForkTest::BuildersRespond | ForkTest::BuilderWins => "the builders",
             ForkTest::ExecutionClient => "the execution client",
         };

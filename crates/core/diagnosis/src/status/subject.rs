@@ -58,6 +58,8 @@ pub enum Subject {
     /// A component or setting is not ready for a fork, so the validators may miss duties or lose fees after it.
     #[serde(rename = "Gloas")]
     ForkReadiness,
+    /// The cluster has signed another gas limit than the one that the network has scheduled.
+    GasLimit,
     /// A signed exit is not being included on chain.
     Exit,
     /// The disk is filling up.
@@ -118,7 +120,7 @@ pub enum Subject {
 /// Returns a table of every kind of problem, each with the name that identifies it in JSON and alerts.
 ///
 /// Some variants need the index of a peer, beacon node or signer. `position` fills in that index, and does not affect the names.
-fn names(position: usize) -> [(Subject, &'static str); 67] {
+fn names(position: usize) -> [(Subject, &'static str); 68] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -141,6 +143,7 @@ fn names(position: usize) -> [(Subject, &'static str); 67] {
         (Subject::Fork, "fork"),
         (Subject::ForkSchedule, "fork_schedule"),
         (Subject::ForkReadiness, "gloas"),
+        (Subject::GasLimit, "gas_limit"),
         (Subject::Exit, "exit"),
         (Subject::Disk, "disk"),
         (Subject::Approval, "approval"),

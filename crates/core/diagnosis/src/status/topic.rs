@@ -55,7 +55,7 @@ impl Topic {
             TwoClientRule => Topic::Diversity,
             Peer(_) | PeerSigning(_) | Relayed | Relaying => Topic::Peers,
             Bids | BuilderSetting => Topic::Builders,
-            Fees | LidoFees | ProposerConfig => Topic::Fees,
+            Fees | LidoFees | ProposerConfig | GasLimit => Topic::Fees,
             Disk => Topic::Machine,
             Fork | ForkReadiness => Topic::Forks,
             Standstill | Slashed | Duties | Loss(_) | Rewards | Exit | Approval | Deposit | SyncCommittee => {

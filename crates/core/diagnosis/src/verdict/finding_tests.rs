@@ -131,6 +131,13 @@ fn the_fork_always_has_one_line_with_its_date_and_the_readiness() {
 }
 
 #[test]
+fn a_gas_limit_off_the_schedule_is_a_finding_of_its_own() {
+    let fork_gaps = vec![Gap::GasScheduleUnshared(60_000_000, 200_000_000)];
+    let verdict = diagnose(&Facts { forks: gloas(), fork_gaps, ..healthy(4) });
+    assert!(verdict.has(Subject::GasLimit) && !verdict.has(Subject::ForkReadiness));
+}
+
+#[test]
 fn a_forgotten_fork_is_a_problem_of_a_node_that_goes_on_working() {
     let verdict = diagnose(&Facts {
         forks: ForkDates { missed: gloas().scheduled.pop(), ..ForkDates::default() },

@@ -72,12 +72,13 @@ pub(crate) fn message(body: &[u8]) -> String {
         stacktraces: Vec<String>,
     }
 
-    let Ok(ErrorBody { mut message, .. }) = serde_json::from_slice(body) else {
+    let Ok(ErrorBody { mut message, failures, .. }) = serde_json::from_slice(body) else {
         return shortened(&String::from_utf8_lossy(body));
     };
 
-    // Nimbus gives its reason only here.
-    if let Ok(Details { stacktraces }) = serde_json::from_slice(body)
+    // Nimbus gives its reason only here. Lodestar has real stack traces, and the reasons in `failures`.
+    if failures.is_empty()
+        && let Ok(Details { stacktraces }) = serde_json::from_slice(body)
         && !stacktraces.is_empty()
     {
         message = format!("{message} ({})", stacktraces.join("; "));

@@ -9,6 +9,9 @@ use parking_lot::Mutex;
 
 use super::ChainClient;
 
+/// An event stream that breaks again within this many slots is flapping.
+const FLAPPING_SLOTS: u64 = 2;
+
 /// Whether a beacon node has acknowledged the fee recipients.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Acknowledged {
@@ -25,6 +28,8 @@ pub(super) struct Fees {
     lacking: Mutex<BTreeSet<usize>>,
     /// The beacon nodes whose event stream has broken since they last acknowledged the fee recipients, as it does when they restart.
     disconnected: Mutex<BTreeSet<usize>>,
+    /// The slot in which each beacon node's event stream last broke.
+    last_breaks: Mutex<BTreeMap<usize, Slot>>,
     /// Each beacon node's count of recoveries when it last acknowledged them.
     recoveries: Mutex<BTreeMap<usize, u64>>,
     /// The epoch of the latest builder registrations, and the beacon nodes at which these have been repeated.
@@ -67,8 +72,13 @@ impl ChainClient {
         acknowledged
     }
 
-    pub(super) fn note_disconnected(&self, position: usize) {
-        self.state.fees.disconnected.lock().insert(position);
+    /// A stream that keeps breaking, as it does behind some proxies, says nothing about restarts.
+    pub(super) fn note_disconnected(&self, position: usize, now: Slot) {
+        let fees = &self.state.fees;
+        let last_break = fees.last_breaks.lock().insert(position, now);
+        if last_break.is_none_or(|last| last.0 + FLAPPING_SLOTS < now.0) {
+            fees.disconnected.lock().insert(position);
+        }
     }
 
     pub(crate) fn may_lack_fees(&self, position: usize) -> bool {

@@ -7,6 +7,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use beacon::api::payment::PaymentKind;
@@ -15,7 +16,7 @@ use cluster::builders::Builder;
 use diagnosis::attempts::LostBids;
 use duty::chain::BIDS_TIMEOUT_MS;
 use duty::{Duty, DutyKind, Head, HeadPayload, Input, Time};
-use eth::{BuilderConfig, Fork, Graffiti, Hash32, Root, SignatureBytes, Slot, Spec};
+use eth::{BuilderConfig, Fork, Graffiti, Hash32, Root, SignatureBytes, Slot};
 use futures::future::maybe_done;
 
 use super::ChainClient;
@@ -27,6 +28,9 @@ const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the request that lists builders is preferred. Nimbus gives builders 1.5 s and waits for all of them, so giving up earlier would
 /// let one slow builder cost the bids of the others.
 const SLOW_BUILDERS_TIMEOUT: Duration = Duration::from_millis(1_800);
+
+/// A request that lists builders counts as hanging after this time. Waiting for the next one would only delay the block.
+const HANG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to keep waiting for the parent block's payload hash after the new block has been built. The two are requested concurrently, and
 /// after this timeout the block is returned without the hash. The hash shows whether the new block builds on its parent's payload.
@@ -132,7 +136,7 @@ impl ChainClient {
             async move { client.produce_block_v4(&spec, slot, randao_reveal, graffiti, &config).await }
         };
 
-        let mut with_builders = Box::pin(request(config.clone()));
+        let mut with_builders = Box::pin(self.clone().noting_hang(request(config.clone())));
         let (block, bids) = if config.builders.is_empty() {
             (with_builders.as_mut().await?, Bids::Considered)
         } else {
@@ -156,6 +160,31 @@ impl ChainClient {
             }
         }
         Ok(block)
+    }
+
+    pub(super) async fn noting_hang<T>(self, request: impl Future<Output = T>) -> T {
+        let mut request = pin!(request);
+        let in_time = tokio::time::timeout(HANG_TIMEOUT, &mut request).await;
+        self.state.did_bids_hang.store(in_time.is_err(), Ordering::Relaxed);
+
+        match in_time {
+            Ok(response) => response,
+            Err(_) => request.await,
+        }
+    }
+
+    /// Returns how long to wait for a block with bids that is requested at `now`. Beyond `BIDS_TIMEOUT_MS`, the wait ends a sixth into the
+    /// slot, which leaves time to publish the block before the attestations are due.
+    pub(super) fn bids_timeout(&self, slot: Slot, now: Time) -> Duration {
+        let shortest = Duration::from_millis(BIDS_TIMEOUT_MS.unsigned_abs());
+        if self.state.did_bids_hang.load(Ordering::Relaxed) {
+            return shortest;
+        }
+
+        let spec = &self.config.spec;
+        let end_ns = spec.slot_start_ns(slot).saturating_add(spec.slot_duration_ns() / 6);
+        let left = Duration::from_nanos(end_ns.saturating_sub(now.0).max(0).unsigned_abs());
+        left.clamp(shortest, SLOW_BUILDERS_TIMEOUT)
     }
 
     /// Records whether builders' bids were lost because the block request `with_builders` was slow. `taken` is the root of the block that
@@ -191,7 +220,7 @@ impl ChainClient {
     /// - `with_builders` returns a bid that is only a promise from a builder that the cluster does not trust.
     /// - `with_builders` has not responded after 1 second (`BUILDERS_TIMEOUT`).
     ///
-    /// In the last case, the fallback's block is not used before [`bids_timeout`] has passed.
+    /// In the last case, the fallback's block is not used before [`Self::bids_timeout`] has passed.
     pub(super) async fn produce_with_fallback(
         &self,
         slot: Slot,
@@ -200,7 +229,7 @@ impl ChainClient {
     ) -> Result<(ProducedBlock, Bids), beacon::Error> {
         let mut with_builders = pin!(with_builders);
         let mut without_builders = pin!(maybe_done(without_builders));
-        let grace = bids_timeout(&self.config.spec, slot, self.config.clock.now()) - BUILDERS_TIMEOUT;
+        let grace = self.bids_timeout(slot, self.config.clock.now()) - BUILDERS_TIMEOUT;
         let second_is_due = async {
             tokio::time::sleep(BUILDERS_TIMEOUT).await;
             tokio::join!(without_builders.as_mut(), tokio::time::sleep(grace));
@@ -245,14 +274,6 @@ impl ChainClient {
         let Some(bid) = block.proposal.builder_bid() else { return false };
         bid.promised_gwei > 0 && self.config.builders.list().worth_gwei(bid, &self.config.spec, slot) == 0
     }
-}
-
-/// Returns how long to wait for a block with bids that is requested at `now`. Beyond `BIDS_TIMEOUT_MS`, the wait ends a sixth into the slot,
-/// so that the block is still published before the attestations are due.
-pub(super) fn bids_timeout(spec: &Spec, slot: Slot, now: Time) -> Duration {
-    let left_ns = spec.slot_start_ns(slot).saturating_add(spec.slot_duration_ns() / 6).saturating_sub(now.0);
-    let left = Duration::from_nanos(left_ns.max(0).unsigned_abs());
-    left.clamp(Duration::from_millis(BIDS_TIMEOUT_MS.unsigned_abs()), SLOW_BUILDERS_TIMEOUT)
 }
 
 /// Returns the hash of the payload that a block committed to, if the beacon node returns the block.

@@ -182,7 +182,7 @@ impl ChainClient {
                     Ok(())
                 }
                 Some(EventItem::Gap(_)) => {
-                    self.note_disconnected(position);
+                    self.note_disconnected(position, self.current_slot());
                     Ok(())
                 }
                 None => Ok(()),

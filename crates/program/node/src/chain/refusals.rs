@@ -4,96 +4,87 @@
 use std::collections::BTreeMap;
 
 use beacon::Problem;
+use beacon::client::Acknowledgements;
 use cluster::builders::Builder;
 use cluster::text::shown;
-use diagnosis::attempts::{Component, Work};
 use diagnosis::forks::Gap;
 use diagnosis::observations::ForkTest;
 use eth::{BuilderPreferencesEntry, Fork, SignedProposerPreferences, Slot};
-use futures::future::join_all;
 use parking_lot::Mutex;
 use url::Url;
 
 use super::ChainClient;
 
-/// How often builder preferences are sent to a beacon node, once a slot. Only the last refusal counts, since a builder may be restarting.
-const ATTEMPTS: usize = 3;
+/// A refusal counts from this attempt on, since a builder may be restarting.
+const TOLERATED_ATTEMPTS: u64 = 3;
 
-/// A builder's `data`, and the reason for its refusal unless it has accepted.
-type Outcome = (Vec<u8>, Option<String>);
+/// The slots between later attempts.
+const RETRY_SLOTS: u64 = 4;
 
-/// The last slot whose proposer preferences each beacon node has refused, by its position.
+/// A shorter part of a URL is no secret, and could be part of an ordinary word.
+const SHORTEST_SECRET: usize = 6;
+
+/// The gaps that concern only some proposals, each with the last of their slots.
 #[derive(Default)]
-pub(super) struct Refusals(Mutex<BTreeMap<usize, Slot>>);
+pub(super) struct PassingGaps(Mutex<BTreeMap<ForkTest, Slot>>);
 
 impl ChainClient {
-    /// Sends the preferences to their builders through every beacon node, and records which builders refuse them.
-    pub(super) async fn tell_builders(self, fork: Fork, preferences: Vec<BuilderPreferencesEntry>) {
-        let endpoints = self.config.client.endpoints();
-        let positions = 0..endpoints.len();
-        let outcomes =
-            join_all(positions.map(|position| self.tell_builders_at(position, fork, preferences.clone())))
-                .await;
-
-        for builder in self.config.builders.direct() {
-            let results: Vec<_> = (endpoints.iter().zip(&outcomes))
-                .flat_map(|(endpoint, outcomes)| outcomes.iter().map(move |outcome| (endpoint, outcome)))
-                .filter(|(_, (data, _))| *data == builder.data)
-                .collect();
-            if results.is_empty() {
-                continue;
-            }
-
-            let gap = results.into_iter().find_map(|(endpoint, (_, refusal))| {
-                let reason = shown(&without_secrets(refusal.as_ref()?, &builder));
-                Some(Gap::BuilderRefusesPreferences(builder.name(), endpoint.clone(), reason))
-            });
-            let (component, work) =
-                (Component::Builder(builder.name()), Work::Message("preferences".to_owned()));
-            self.config.status.note_fork_attempt(component, work, self.current_slot(), Vec::from_iter(gap));
-        }
-    }
-
-    /// Returns no outcome for preferences that the beacon node was unable to pass on.
-    async fn tell_builders_at(
-        &self,
-        position: usize,
-        fork: Fork,
-        mut pending: Vec<BuilderPreferencesEntry>,
-    ) -> Vec<Outcome> {
-        let client = self.config.client.at(position);
-        let data_of = |entry: &BuilderPreferencesEntry| entry.auth.message.data.to_vec();
-        let mut outcomes = Vec::new();
-
-        for attempt in 1..=ATTEMPTS {
-            let result = client.submit_builder_preferences(fork, &pending).await.pop();
-            let problem = result.and_then(|(_, result)| result.err());
+    /// Sends the preferences to their builders through every beacon node. Repeats those that none has passed on, until their proposals.
+    pub(super) async fn tell_builders(self, fork: Fork, mut pending: Vec<BuilderPreferencesEntry>) {
+        for attempt in 1.. {
+            let responses = self.config.client.submit_builder_preferences(fork, &pending).await;
             let now = self.current_slot();
 
             for (index, entry) in std::mem::take(&mut pending).into_iter().enumerate() {
+                let is_accepted = |(_, response): &(String, Result<(), Problem>)| {
+                    response.as_ref().err().is_none_or(|problem| !problem.concerns(index))
+                };
+                if responses.iter().any(is_accepted) {
+                    self.note_builders_response(&entry, None);
+                    continue;
+                }
+
+                // A builder may refuse a slot that has begun.
                 let slot = entry.auth.message.slot;
-                match problem.as_ref().filter(|problem| problem.concerns(index)) {
-                    None => outcomes.push((data_of(&entry), None)),
-                    Some(_) if attempt < ATTEMPTS && slot.0 > now.0 + 1 => pending.push(entry),
-                    // A builder may refuse a slot that has begun.
-                    Some(problem) if slot > now => {
-                        outcomes.extend(
-                            problem.refusal_of(index).map(|why| (data_of(&entry), Some(why.to_owned()))),
-                        );
-                    }
-                    Some(_) => {}
+                let is_last_chance = slot.0 == now.0 + 1;
+                if slot > now
+                    && let Some(refusal) = refusal_of(index, &responses)
+                    && (is_last_chance || (attempt >= TOLERATED_ATTEMPTS && !is_unavailable(refusal.1)))
+                {
+                    self.note_builders_response(&entry, Some(refusal));
+                }
+                if slot.0 > now.0 + 1 {
+                    pending.push(entry);
                 }
             }
-            if pending.is_empty() {
-                break;
-            }
-            self.quiet_moment().await;
+
+            let Some(soonest) = pending.iter().map(|entry| entry.auth.message.slot).min() else { return };
+            let delay = if attempt < TOLERATED_ATTEMPTS { 1 } else { RETRY_SLOTS };
+            let next = (now.0 + delay).min(soonest.0 - 1);
+            while self.quiet_moment().await.0 < next {}
         }
-        outcomes
     }
 
-    /// Reports a beacon node's refusal of newly published proposer preferences, until it accepts some or their slots have passed. It
-    /// may only have called a duplicate from a peer by another name, and a lost block has a finding of its own.
+    /// `refusal` has the beacon node's name and the reason.
+    fn note_builders_response(&self, entry: &BuilderPreferencesEntry, refusal: Option<(&str, &str)>) {
+        let builders = self.config.builders.direct();
+        let Some(builder) = builders.iter().find(|builder| *builder.data == *entry.auth.message.data) else {
+            return;
+        };
+
+        let gap = refusal.map(|(endpoint, reason)| {
+            Gap::BuilderRefusesPreferences(
+                builder.name(),
+                endpoint.to_owned(),
+                without_secrets(reason, &builders),
+            )
+        });
+        let (component, work) = diagnosis::attempts::builder_preferences(builder.name());
+        self.config.status.note_fork_attempt(component, work, self.current_slot(), Vec::from_iter(gap));
+    }
+
+    /// Reports a beacon node's refusal of newly published proposer preferences, until it accepts some or their slots have passed. It may
+    /// only have called a duplicate from a peer by another name, and a lost block has a finding of its own.
     pub(crate) fn note_preferences_refusal(
         &self,
         position: usize,
@@ -106,25 +97,54 @@ impl ChainClient {
         let Some((last_slot, reason)) = refused.max() else { return };
 
         let name = self.config.client.endpoints().swap_remove(position);
-        self.state.refusals.0.lock().insert(position, last_slot);
-        let gap = Gap::BeaconNodeRefusesPreferences(name, shown(reason));
-        self.config.status.note_fork_gaps(ForkTest::Preferences(position), &[gap]);
+        let gap = Gap::BeaconNodeRefusesPreferences(name, without_secrets(reason, &[]));
+        self.note_passing_gap(ForkTest::Preferences(position), gap, last_slot);
     }
 
-    /// Ends the refusals for which `is_over` is true, given the beacon node's position and the last slot that it has refused.
-    pub(crate) fn end_preferences_refusals(&self, is_over: impl Fn(usize, Slot) -> bool) {
+    /// Reports a gap that concerns the proposals up to `last_slot`.
+    pub(crate) fn note_passing_gap(&self, test: ForkTest, gap: Gap, last_slot: Slot) {
+        self.state.passing_gaps.0.lock().insert(test, last_slot);
+        self.config.status.note_fork_gaps(test, &[gap]);
+    }
+
+    pub(crate) fn end_passing_gaps(&self, is_over: impl Fn(ForkTest, Slot) -> bool) {
         let ended: Vec<_> =
-            self.state.refusals.0.lock().extract_if(.., |position, slot| is_over(*position, *slot)).collect();
-        for (position, _) in ended {
-            self.config.status.note_fork_gaps(ForkTest::Preferences(position), &[]);
+            self.state.passing_gaps.0.lock().extract_if(.., |test, slot| is_over(*test, *slot)).collect();
+        for (test, _) in ended {
+            self.config.status.note_fork_gaps(test, &[]);
         }
     }
 }
 
-/// A beacon node may quote the builder's URL, and an operator's own URL may have a password or an access key.
-fn without_secrets(reason: &str, builder: &Builder) -> String {
-    let Ok(url) = builder.url.parse::<Url>() else { return reason.to_owned() };
-    let parts = [url.password(), Some(url.username()), url.query(), Some(url.path().trim_matches('/'))];
-    let secrets = parts.into_iter().flatten().filter(|secret| !secret.is_empty());
-    secrets.fold(reason.to_owned(), |reason, secret| reason.replace(secret, "…"))
+/// Returns the first beacon node that has refused the item at `index`, and its reason.
+fn refusal_of(index: usize, responses: &Acknowledgements) -> Option<(&str, &str)> {
+    responses.iter().find_map(|(endpoint, response)| {
+        let reason = response.as_ref().err()?.refusal_of(index)?;
+        // This is how Lighthouse says that it lacks the route.
+        (!reason.contains("Unsupported endpoint")).then_some((endpoint.as_str(), reason))
+    })
+}
+
+/// Whether the beacon node quotes a server error. Lodestar's builder responds with 503 until the fork has passed and its deposit is final.
+fn is_unavailable(reason: &str) -> bool {
+    reason.contains("status 5")
+}
+
+/// Prepares a reason for an alert. It may quote any builder's URL, and an operator's own URL may have a password or an access key.
+fn without_secrets(reason: &str, builders: &[Builder]) -> String {
+    let is_url = |word: &str| word.contains("://") || word.contains(['@', '?']);
+    let words: Vec<&str> =
+        reason.split_whitespace().map(|word| if is_url(word) { "…" } else { word }).collect();
+
+    let mut reason = words.join(" ");
+    for url in builders.iter().filter_map(|builder| builder.url.parse::<Url>().ok()) {
+        let parts =
+            [url.username(), url.password().unwrap_or_default(), url.path(), url.query().unwrap_or_default()];
+        for secret in parts.iter().flat_map(|part| part.split(['/', '&', '='])) {
+            if secret.len() >= SHORTEST_SECRET {
+                reason = reason.replace(secret, "…");
+            }
+        }
+    }
+    shown(&reason)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use beacon::Problem;
 use beacon::api::ProposerPreparation;
 use cluster::GroupKey;
+use diagnosis::observations::ForkTest;
 use diagnosis::risk::Degradation;
 use eth::{
     Address, Epoch, Fork, SignedProposerPreferences, SignedValidatorRegistration, Slot, ValidatorIndex,
@@ -61,7 +62,7 @@ impl EndpointClaim {
             let acknowledged =
                 client.submit_proposer_preferences(fork_of(&of_one_fork[0]), of_one_fork).await;
             if acknowledged.iter().all(|(_, response)| response.is_ok()) {
-                chain.end_preferences_refusals(|refusing, _| refusing == position);
+                chain.end_passing_gaps(|test, _| test == ForkTest::Preferences(position));
             }
             responses.extend(acknowledged);
         }
@@ -139,7 +140,7 @@ impl ChainClient {
             let at = Time(spec.slot_start_ns(slot).saturating_add(reminder_ns));
             tokio::time::sleep_until(self.config.clock.instant(at).into()).await;
             self.remind_of_fee_recipients();
-            self.end_preferences_refusals(|_, refused| refused < slot);
+            self.end_passing_gaps(|_, last_slot| last_slot < slot);
             slot = self.current_slot().max(Slot(slot.0 + 1));
         }
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use beacon::EndpointFailure;
 use beacon::server::ApiError;
 use cluster::GroupKey;
-use diagnosis::attempts::{Component, Work};
 use diagnosis::forks::Gap;
+use diagnosis::observations::ForkTest;
 use duty::{Assignment, DutyKind, EpochDuties, PartialSet, ProposerSlot, Signed};
 use eth::{
     Fork, GasLimitSchedule, PLAUSIBLE_GAS_LIMITS, ProposerPreferences, SignedProposerPreferences, Slot,
@@ -58,7 +58,7 @@ impl ChainClient {
         let responses = self.config.client.submit_proposer_preferences(fork, &first).await;
         for (position, (_, response)) in responses.iter().enumerate().filter(|_| !first.is_empty()) {
             match response {
-                Ok(()) => self.end_preferences_refusals(|refusing, _| refusing == position),
+                Ok(()) => self.end_passing_gaps(|test, _| test == ForkTest::Preferences(position)),
                 Err(problem) => self.note_preferences_refusal(position, &first, problem),
             }
         }
@@ -78,15 +78,13 @@ impl ChainClient {
         let Some(key) = self.own_indices().get(&message.validator_index).copied() else { return };
 
         let GasLimits { registered, wanted } = self.gas_limits(&key, message.proposal_slot);
-        let has_fallen_back = message.target_gas_limit == registered && registered != wanted;
-        let gap = has_fallen_back.then_some(Gap::GasScheduleUnshared(registered, wanted));
-        let work = Work::Message("gas limit".to_owned());
-        self.config.status.note_fork_attempt(
-            Component::Cluster,
-            work,
-            self.current_slot(),
-            Vec::from_iter(gap),
-        );
+        if message.target_gas_limit == registered && registered != wanted {
+            self.note_passing_gap(
+                ForkTest::GasLimit,
+                Gap::GasScheduleUnshared(registered, wanted),
+                message.proposal_slot,
+            );
+        }
     }
 
     /// Returns the proposer preferences to sign for the epoch's future proposals, or none before Gloas or in an unknown fork. `since` is

@@ -375,7 +375,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             _,
         ) => return None,
         // Nothing can prove that this is resolved, so its expiry is not reported.
-        (Subject::Risk(Risk::SecondSigner), _) => with(&key, ""),
+        (Subject::Risk(Risk::SecondSigner) | Subject::GasLimit, _) => with(&key, ""),
         (Subject::Risk(_), _) => with(&key, &format!("Resolved: {}", finding.title)),
         // Only `phalanx check` has these.
         (Subject::Probe | Subject::Untested | Subject::Starting | Subject::Stopped, _) => return None,

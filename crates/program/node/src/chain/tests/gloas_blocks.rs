@@ -8,7 +8,7 @@ use eth::containers::minimal::gloas::BeaconBlock;
 use eth::{BuilderConfig, BuilderRequestAuth, Container, SignatureBytes, SignedBuilderRequestAuth};
 
 use super::*;
-use crate::chain::gloas_block::{Bids, bids_timeout};
+use crate::chain::gloas_block::Bids;
 
 const SLOT: Slot = Slot(5);
 const TRUSTED_GWEI: u64 = 70;
@@ -144,12 +144,17 @@ async fn a_beacon_node_that_uses_the_builders_whole_second_keeps_its_bid() {
     assert_eq!(chosen.expect("a block").1, Bids::Considered);
 }
 
-#[test]
-fn the_wait_for_bids_outlasts_nimbus_unless_the_request_is_late() {
-    let spec = Spec::local(eth::Preset::Mainnet, genesis(), 12_000, Fork::LATEST);
-    let timeout_ms =
-        |ms| bids_timeout(&spec, SLOT, duty::Time(spec.slot_start_ns(SLOT)).plus_ms(ms)).as_millis();
+#[tokio::test]
+async fn the_wait_for_bids_outlasts_nimbus_unless_the_request_is_late_or_the_last_one_hung() {
+    let chain = chain_of(Fork::Gloas, Router::new()).await;
+    let chain = changed(chain, |config| Arc::make_mut(&mut config.spec).slot_duration_ms = 12_000);
+    let start = duty::Time(chain.config.spec.slot_start_ns(SLOT));
+    let timeout_ms = |ms| chain.bids_timeout(SLOT, start.plus_ms(ms)).as_millis();
     assert_eq!([0, 200, 500, 800, 5_000].map(timeout_ms), [1_800, 1_800, 1_500, 1_200, 1_200]);
+
+    chain.clone().noting_hang(until(async || timeout_ms(0) == 1_200)).await;
+    chain.clone().noting_hang(async {}).await;
+    assert_eq!(timeout_ms(0), 1_800);
 }
 
 fn signed_request(builder: &Builder, slot: Slot) -> SignedBuilderRequestAuth {
@@ -187,7 +192,7 @@ async fn a_trusted_builder_gets_no_limit_and_a_refusal_is_reported_without_secre
         sent.send(Vec::from_iter(entries.iter().map(|entry| entry.max_execution_payment)))
             .await
             .expect("the test waits");
-        let failure = json!({ "index": entries.len() - 1, "message": "me:secret@127.0.0.1 is not allowed" });
+        let failure = json!({ "index": entries.len() - 1, "message": "http://me:secret@127.0.0.1 is not allowed to use secret" });
         (
             StatusCode::BAD_REQUEST,
             axum::Json(json!({ "code": 400, "message": "failed", "failures": [failure] })),
@@ -211,7 +216,7 @@ async fn a_trusted_builder_gets_no_limit_and_a_refusal_is_reported_without_secre
     let [diagnosis::forks::Gap::BuilderRefusesPreferences(name, _, reason)] = &gaps()[..] else {
         panic!("{:?}", gaps())
     };
-    assert_eq!((name.as_str(), reason.as_str()), ("other", "…:…@127.0.0.1 is not allowed"));
+    assert_eq!((name.as_str(), reason.as_str()), ("other", "… is not allowed to use …"));
 }
 
 #[tokio::test]

@@ -333,6 +333,19 @@ async fn a_beacon_node_that_is_back_learns_the_fee_recipient_despite_a_backoff_a
 }
 
 #[tokio::test]
+async fn only_the_first_break_of_a_flapping_event_stream_suggests_a_restart() {
+    let endpoint = Endpoint::start(sound).await;
+    let chain = chain_over([&endpoint], 0);
+
+    let doubts = [10, 10, 11, 13, 20].map(|slot| {
+        chain.note_fees_acknowledged(0, true);
+        chain.note_disconnected(0, Slot(slot));
+        chain.may_lack_fees(0)
+    });
+    assert_eq!(doubts, [true, false, false, false, true]);
+}
+
+#[tokio::test]
 async fn a_beacon_node_is_reminded_also_in_slots_without_a_block() {
     let endpoint = Endpoint::start(sound).await;
     let chain = with_short_slots(chain_over([&endpoint], 0));
