@@ -3,7 +3,7 @@ services:
   node:
     build:
       context: ../..
-    image: "node.phalanx.public.dappnode.eth:0.9.0"
+    image: "node.phalanx.public.dappnode.eth:0.10.0"
     restart: unless-stopped
     stop_grace_period: 30s
     # The entry point gives restored files back to the node's user, and runs the node as that user.

@@ -3,7 +3,7 @@
 image:
   # Required.
   repository: ""
-  # The default is the chart's version. A digest may follow the tag: 0.9.0@sha256:…
+  # The default is the chart's version. A digest may follow the tag: 0.10.0@sha256:…
   tag: ""
   pullSecrets: []
 
