@@ -147,7 +147,9 @@ fn blocks_around_the_due_time_cost_no_attestation_even_in_the_first_slot_of_an_e
 fn a_slot_of_31_attestations_takes_an_eighth_of_the_bytes() {
     for nodes in [4, 7] {
         let [old, new] = [ConsensusRules::CHARON, ConsensusRules::FAST].map(|rules| {
-            let mut world = running(Settings { rules, validators: 248, propose_every: 0, ..homes(nodes) }, 0);
+            let forks = LocalForks::FULU;
+            let mut world =
+                running(Settings { rules, forks, validators: 248, propose_every: 0, ..homes(nodes) }, 0);
             let sent = |world: &World| (0..nodes).map(|node| world.bytes_sent(node)).sum::<u64>();
             world.run_until_slot(2);
             let before = sent(&world);
