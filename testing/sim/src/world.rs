@@ -373,17 +373,20 @@ impl World {
             min_bid_gwei: self.settings.min_bid_gwei,
             builders: Default::default(),
             nonce: self.nodes[node].nonce(node),
-            trusts_ledger: self.nodes[node].rollback_check.trusts_ledger,
-            doppelganger_epochs: split_keys.map_or(0, |split| split.quiet_epochs),
         };
-        let watches_chain = self.watches_chain(node);
+        let checks_gaps = self.watches_chain(node);
         let it = &mut self.nodes[node];
+        let start = duty::StartState {
+            trusts_ledger: it.rollback_check.trusts_ledger,
+            doppelganger_epochs: split_keys.map_or(0, |split| split.quiet_epochs),
+            unchecked: Some(it.unchecked.clone()),
+            checks_gaps,
+            last_attested: it.ledger.as_ref().and_then(Ledger::last_attested),
+            peer_memory: Some(it.rollback_check.memory.clone()),
+            ..Default::default()
+        };
         it.clock.ahead_ns += std::mem::take(&mut it.wall_ahead_ns);
-        let mut engine = Engine::new(config, it.clock.local(self.now)).checking_only(Some(&it.unchecked));
-        if watches_chain {
-            engine = engine.checking_gaps(it.ledger.as_ref().and_then(Ledger::last_attested));
-        }
-        it.engine = Some(engine.remembering(it.rollback_check.memory.clone()));
+        it.engine = Some(Engine::new(config, &start, it.clock.local(self.now)));
         it.stage = Stage::Idle;
         if let Some(observer) = &mut self.observer {
             observer.started(node, index(it.peer), it.clock.local(self.now));

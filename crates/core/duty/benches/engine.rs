@@ -94,10 +94,8 @@ impl Cluster {
                 min_bid_gwei: 0,
                 builders: Default::default(),
                 nonce: [0; 16],
-                trusts_ledger: true,
-                doppelganger_epochs: 0,
             };
-            Engine::new(config, now)
+            Engine::new(config, &duty::StartState::trusting(), now)
         };
         let ledger = |_| {
             let mut ledger = Ledger::open(MemoryStore::new(Root([7; 32]))).expect("an empty store opens");

@@ -33,12 +33,6 @@ pub struct Config {
     pub builders: BuilderList,
     /// Identifies this process. Must be random, or at least never reused by another process.
     pub nonce: [u8; 16],
-    /// Whether the operator vouches that the slashing protection database has everything that this node has signed, and is not an older
-    /// copy. If so, the node signs after startup without waiting for its peers to confirm that.
-    pub trusts_ledger: bool,
-    /// For how many consecutive epochs none of the cluster's validators may be seen attesting before this node signs. Zero unless a
-    /// doppelganger check is pending.
-    pub doppelganger_epochs: u64,
 }
 
 impl Config {

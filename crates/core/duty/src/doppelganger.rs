@@ -148,7 +148,7 @@ pub enum DoppelgangerEnd {
 
 impl DoppelgangerCheck {
     /// Starts a check of these validators, or returns `None` if `epochs` is zero. Only full epochs after `now` count.
-    pub fn begin(
+    pub(crate) fn begin(
         epochs: u64,
         validators: impl IntoIterator<Item = GroupKey>,
         now: Time,
@@ -171,7 +171,10 @@ impl DoppelgangerCheck {
         })
     }
 
-    pub fn wait_after_restore(&mut self) {
+    /// If a ceremony has made all keys, a validator that is not active yet counts as quiet, because no other client can be waiting for its
+    /// activation.
+    pub(crate) fn wait_after_restore(&mut self, has_ceremony_keys: bool) {
+        self.trusts_inactive = has_ceremony_keys;
         self.restore = Some(RestoreWait {
             since: self.next,
             quiet_from: self.next,
@@ -183,12 +186,6 @@ impl DoppelgangerCheck {
         });
     }
 
-    /// Declares that a ceremony has made all keys. After a restore, a validator that is not active yet then counts as quiet, because no
-    /// other client can be waiting for its activation.
-    pub fn rule_out_full_keys(&mut self) {
-        self.trusts_inactive = self.is_restored();
-    }
-
     /// Sets whether all peers, or the operator, confirm that the restored key shares are current.
     pub fn confirm_shares(&mut self, are_confirmed: bool) {
         if let Some(restore) = &mut self.restore {
@@ -197,12 +194,12 @@ impl DoppelgangerCheck {
     }
 
     /// Lets all validators pass that are not in `unchecked`.
-    pub fn limit_to(&mut self, unchecked: &BTreeSet<GroupKey>) {
+    pub(crate) fn limit_to(&mut self, unchecked: &BTreeSet<GroupKey>) {
         self.unchecked.retain(|key, _| unchecked.contains(key));
     }
 
     /// Keeps the unchecked validators among `barred` from passing for being quiet.
-    pub fn bar(&mut self, barred: &BTreeSet<GroupKey>) {
+    pub(crate) fn bar(&mut self, barred: &BTreeSet<GroupKey>) {
         for (_, validator) in self.unchecked.iter_mut().filter(|(key, _)| barred.contains(key)) {
             (validator.is_barred, validator.is_found) = (true, true);
         }
@@ -211,6 +208,10 @@ impl DoppelgangerCheck {
     /// Returns the validators that seem to have been handed over.
     pub fn barred(&self) -> impl Iterator<Item = GroupKey> {
         self.unchecked.iter().filter(|(_, validator)| validator.is_barred).map(|(key, _)| *key)
+    }
+
+    pub(crate) fn needed_epochs(&self) -> u64 {
+        self.needed_epochs
     }
 
     /// Whether the node may sign for all validators.

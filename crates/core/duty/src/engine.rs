@@ -62,6 +62,7 @@ use crate::schedule::Schedule;
 use crate::search::SearchProgress;
 use crate::selections::SelectionRequest;
 use crate::selections::Selections;
+use crate::start_state::StartState;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
@@ -92,12 +93,9 @@ pub struct OpenDuty {
 ///
 /// # Startup
 ///
-/// 1. Create the engine with [`new`](Engine::new).
-/// 2. If the previous run saved a record of what the peers signed, pass it to [`remembering`](Engine::remembering) before any input. Each
-///    peer asks this node for its part of that record, to check that its own slashing DB is up to date.
-///    Likewise call [`checking_gaps`](Engine::checking_gaps), unless the operator has disabled the doppelganger check.
-/// 3. Pass in [`Input::Tick`], which makes the engine request the duties.
-/// 4. Pass in the rest of the saved state: the record of slashed validators ([`Input::Brake`]), changed fee recipients
+/// 1. Create the engine with [`new`](Engine::new), from the [`StartState`] that the node's files give.
+/// 2. Pass in [`Input::Tick`], which makes the engine request the duties.
+/// 3. Pass in the rest of the saved state: the record of slashed validators ([`Input::Brake`]), changed fee recipients
 ///    ([`Input::FeeRecipients`]), and aggregator selection proofs ([`Input::Partials`]).
 ///
 /// # What the caller must do
@@ -233,7 +231,7 @@ impl Engine {
     ///
     /// # Panics
     /// Panics if the threshold is below [`qbft::minimum_threshold`] for the number of peers.
-    pub fn new(config: Config, now: Time) -> Engine {
+    pub fn new(config: Config, start: &StartState, now: Time) -> Engine {
         assert!(
             config.threshold >= qbft::minimum_threshold(config.peers),
             "a threshold below the quorum lets an equivocating peer complete two signatures"
@@ -241,10 +239,10 @@ impl Engine {
         let window = Window::new(config.spec.clone());
         let validators = config.validators.keys().copied();
         Engine {
-            rollback: rollback::begin(&config, &window, now),
-            doppelganger: DoppelgangerCheck::begin(config.doppelganger_epochs, validators, now, &window),
+            rollback: rollback::begin(&config, start, &window, now),
+            doppelganger: start.doppelganger_check(validators, now, &window),
             doppelganger_ended: None,
-            gap: None,
+            gap: gap::begin(&config, start, &window, now),
             is_gap_waiting: false,
             gap_wait: None,
             search: SearchProgress::default(),

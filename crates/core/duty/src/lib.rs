@@ -79,6 +79,7 @@ mod rollback;
 mod schedule;
 mod search;
 mod selections;
+mod start_state;
 mod state;
 mod sync_heads;
 mod timers;
@@ -117,6 +118,7 @@ pub use rollback::{
 };
 pub use search::{BlockSearch, IncludedAttestation, SearchResult, Sighting};
 pub use slashing::{AttestationEpochs, BrakeRecord, Evidence, EvidenceKind, Watermark};
+pub use start_state::StartState;
 pub use value::{
     AggregateSet, AttesterDatum, AttesterSet, ConsensusMessage, Content, ContributionSet,
     PayloadAttestationSet, Value,

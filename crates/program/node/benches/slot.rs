@@ -182,13 +182,11 @@ impl<'a> Node<'a> {
             min_bid_gwei: 0,
             builders: Default::default(),
             nonce: [0; 16],
-            trusts_ledger: true,
-            doppelganger_epochs: 0,
             rules: duty::ConsensusRules::FAST,
             beacon_nodes: Default::default(),
         };
         let slot_start = Time(scene.spec.slot_start_ns(SLOT));
-        let engine = Engine::new(config, slot_start.plus_ms(-1));
+        let engine = Engine::new(config, &duty::StartState::trusting(), slot_start.plus_ms(-1));
         let mut node = Node { scene, engine, now: slot_start.plus_ms(4_000), published: 0 };
         node.step(Input::Resolved(EpochDuties {
             epoch: Epoch(1),

@@ -24,7 +24,7 @@ pub(crate) mod proposer_config;
 pub(crate) mod protection;
 pub(crate) mod request;
 pub(crate) mod share_bundle;
-pub(crate) mod startup_checks;
+pub(crate) mod start_state;
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -48,7 +48,6 @@ use tokio_util::sync::CancellationToken;
 use self::keystores::Keystores;
 use self::link::Link;
 use self::request::{Decryption, Ended, PreloadedFiles, Request, Response};
-use self::startup_checks::StartupChecks;
 use crate::error::Failure;
 use crate::{Config, Error};
 
@@ -162,7 +161,7 @@ impl Keeper {
                 Ok(Response::Done)
             }
             Request::Open { chain, has_new_shares, is_unused } => {
-                self.open(&chain, has_new_shares, is_unused).await.map(Response::StartupChecks)
+                self.open(&chain, has_new_shares, is_unused).await.map(Response::StartState)
             }
             // The node wants to be notified when more key shares have been decrypted.
             Request::Shares(last_seen) => self.await_decryption_progress(last_seen).await,
@@ -355,7 +354,7 @@ impl Keeper {
         chain_json: &str,
         has_new_shares: bool,
         are_shares_unused: bool,
-    ) -> Result<StartupChecks, Error> {
+    ) -> Result<duty::StartState, Error> {
         let member = self.member()?;
         let data = &self.config.data;
         let chain = self.check_chain(chain_json)?;
@@ -363,12 +362,11 @@ impl Keeper {
             self.awaiting_open.lock().take().ok_or_else(|| refused("the slashing DB is already open"))?;
         let spec = Arc::new(chain.spec.clone());
         let clock = EpochClock::of(&chain.spec);
-        let mut startup_checks =
-            StartupChecks::select(&self.config, &spec, has_new_shares, are_shares_unused)?;
+        let mut start = start_state::decide(&self.config, &lock, &spec, has_new_shares, are_shares_unused)?;
         let owner = ledger_setup::owner(&lock, spec.genesis.genesis_validators_root);
         let path = data.ledger().to_owned();
         let ledger = ledger_setup::open_ledger(data, &owner)?;
-        startup_checks.last_attested = ledger.last_attested();
+        start.last_attested = ledger.last_attested();
         let custody = Custody::start(ledger, clock, move || ledger_setup::open(&path, &owner));
         // If a change has replaced this lock, the key shares have a last signing epoch. The replacement proofs record that epoch, but an
         // old copy of the ledger may not, so write it into the ledger. This must happen before any permit is requested, so that old and new
@@ -395,7 +393,7 @@ impl Keeper {
             self.decrypt_in_background(keystores);
         }
         self.opened.get_or_init(|| (custody, clock));
-        Ok(startup_checks)
+        Ok(start)
     }
 
     fn decrypt_in_background(&self, keystores: Keystores) {

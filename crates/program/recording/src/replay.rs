@@ -180,8 +180,6 @@ impl Actor {
             min_bid_gwei: header.min_bid_gwei,
             builders: Default::default(),
             nonce: [0; 16],
-            trusts_ledger: header.trusts_ledger,
-            doppelganger_epochs: header.doppelganger_epochs,
             rules: ConsensusRules {
                 protocol: header.protocol,
                 needs_full_blocks: header.needs_full_blocks,
@@ -195,14 +193,8 @@ impl Actor {
                 "its cluster lock has a signing threshold that is too low for the number of nodes".to_owned()
             );
         }
-        let engine = Engine::new(config, Time(header.began_ns)).numbering_jobs_from(JobId(header.next_job));
-        let mut engine = engine
-            .restored(header.is_restored)
-            .with_ceremony_keys(header.has_ceremony_keys)
-            .checking_only(header.unchecked.as_ref())
-            .barring(&header.barred);
-        engine.confirm_shares(!header.doubts_shares);
-        let engine = if header.checks_gaps { engine.checking_gaps(header.last_attested) } else { engine };
+        let engine = Engine::new(config, &header.start_state(), Time(header.began_ns))
+            .numbering_jobs_from(JobId(header.next_job));
         Ok(Actor {
             engine,
             codec: Codec::new(peers, Arc::clone(&spec)),

@@ -85,6 +85,23 @@ pub(super) struct Header {
     pub(super) lock: Option<Box<RawValue>>,
 }
 
+impl Header {
+    pub(super) fn start_state(&self) -> duty::StartState {
+        duty::StartState {
+            trusts_ledger: self.trusts_ledger,
+            doppelganger_epochs: self.doppelganger_epochs,
+            unchecked: self.unchecked.clone(),
+            barred: self.barred.clone(),
+            is_restored: self.is_restored,
+            are_shares_confirmed: !self.doubts_shares,
+            has_ceremony_keys: self.has_ceremony_keys,
+            checks_gaps: self.checks_gaps,
+            last_attested: self.last_attested,
+            peer_memory: None,
+        }
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Protocol")]
 enum ProtocolNames {

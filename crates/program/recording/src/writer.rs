@@ -62,20 +62,7 @@ pub struct RecorderConfig {
     pub takes_builders: bool,
     /// The minimum builder bid, in Gwei.
     pub min_bid_gwei: u64,
-    /// If true, the node trusts that its slashing protection database is up to date. If false, it confirms this with its peers before it
-    /// signs.
-    pub trusts_ledger: bool,
-    /// The length of the engine's doppelganger check in epochs, or zero for none.
-    pub doppelganger_epochs: u64,
-    /// True if the node runs its doppelganger check because it was restored from a backup. The recorder only copies this to each file's
-    /// header, so that a replay can configure the engine the same way.
-    pub is_restored: bool,
-    pub has_ceremony_keys: bool,
-    pub barred: std::collections::BTreeSet<cluster::GroupKey>,
-    /// The validators that the doppelganger check covers. `None` stands for all.
-    pub unchecked: Option<std::collections::BTreeSet<cluster::GroupKey>>,
-    pub checks_gaps: bool,
-    pub last_attested: Option<eth::Epoch>,
+    pub start: duty::StartState,
     /// The duty engine's consensus rules. The recording stores only the two configurable ones: whether the node supports Phalanx's own
     /// consensus protocol besides Charon's, and whether its validator client needs unblinded blocks.
     pub rules: ConsensusRules,
@@ -255,8 +242,9 @@ impl Writer {
         let entry = Entry { at: at.0, lost, input: input.line(&self.codec) };
         // A permit shows that the node is signing, so later files begin without the doppelganger check, and without a gap.
         if let Line::Permitted { duty: (slot, _), .. } = entry.input {
-            (self.config.doppelganger_epochs, self.config.unchecked) = (0, None);
-            self.config.last_attested = Some(self.config.spec.epoch_of(slot));
+            let start = &mut self.config.start;
+            (start.doppelganger_epochs, start.unchecked) = (0, None);
+            start.last_attested = Some(self.config.spec.epoch_of(slot));
         }
         let mut line = serde_json::to_string(&entry)?;
         if line.len() > MAX_LINE {
@@ -304,16 +292,7 @@ impl Writer {
     fn begin_at(&self, path: &Path, at: Time, next_job: u64) -> io::Result<Open> {
         let mut output = begin_frame(File::create(path)?)?;
         let RecorderConfig {
-            version,
-            me,
-            takes_builders,
-            min_bid_gwei,
-            trusts_ledger,
-            began,
-            spec,
-            lock,
-            peers,
-            ..
+            version, me, takes_builders, min_bid_gwei, start, began, spec, lock, peers, ..
         } = &self.config;
         let header = Header {
             format: FORMAT,
@@ -321,15 +300,15 @@ impl Writer {
             me: me.0,
             takes_builders: *takes_builders,
             min_bid_gwei: *min_bid_gwei,
-            trusts_ledger: *trusts_ledger || next_job != 0,
-            doppelganger_epochs: self.config.doppelganger_epochs,
-            is_restored: self.config.is_restored,
-            doubts_shares: self.config.is_restored,
-            has_ceremony_keys: self.config.is_restored && self.config.has_ceremony_keys,
-            barred: self.config.barred.clone(),
-            unchecked: self.config.unchecked.clone(),
-            checks_gaps: self.config.checks_gaps,
-            last_attested: self.config.last_attested,
+            trusts_ledger: start.trusts_ledger || next_job != 0,
+            doppelganger_epochs: start.doppelganger_epochs,
+            is_restored: start.is_restored,
+            doubts_shares: start.is_restored && !start.are_shares_confirmed,
+            has_ceremony_keys: start.is_restored && start.has_ceremony_keys,
+            barred: start.barred.clone(),
+            unchecked: start.unchecked.clone(),
+            checks_gaps: start.checks_gaps,
+            last_attested: start.last_attested,
             protocol: self.config.rules.protocol,
             needs_full_blocks: self.config.rules.needs_full_blocks,
             beacon_nodes: BeaconNodes::of(&self.config.beacon_nodes),

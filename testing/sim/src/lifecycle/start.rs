@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::waits::{Brake, DoppelgangerCheck};
+use duty::StartState;
+use duty::waits::Brake;
 use eth::Epoch;
 use reconfiguration::Replacement;
 use reconfiguration::lifecycle::{Lifecycle, SharesState};
@@ -88,21 +89,20 @@ impl World {
         let disk = &self.machines[at].disk;
         let lock = &self.locks[disk.lock];
         let me = lock.position(disk.operator).expect("a node is in its lock");
-        let watched_epochs = if precautions.watch == Watch::GoesOn { QUIET_EPOCHS } else { 0 };
         let mut brake = Brake::new(lock.operators.len());
         brake.remember(disk.brake.clone());
 
+        let start = StartState {
+            trusts_ledger: precautions.trusts_ledger,
+            doppelganger_epochs: if precautions.watch == Watch::GoesOn { QUIET_EPOCHS } else { 0 },
+            unchecked: disk.unchecked.clone(),
+            barred: disk.barred.clone(),
+            is_restored: precautions.is_restored,
+            are_shares_confirmed: self.flaw == Some(Flaw::TrustsQuietChain),
+            ..StartState::default()
+        };
         let keys = lock.validators.iter().copied().map(key);
-        let mut check =
-            DoppelgangerCheck::begin(watched_epochs, keys, self.begin_of(self.epoch), &self.window);
-        if let Some(check) = &mut check {
-            if precautions.is_restored {
-                check.wait_after_restore();
-                check.confirm_shares(self.flaw == Some(super::Flaw::TrustsQuietChain));
-            }
-            disk.unchecked.iter().for_each(|listed| check.limit_to(listed));
-            check.bar(&disk.barred);
-        }
+        let check = start.doppelganger_check(keys, self.begin_of(self.epoch), &self.window);
 
         Process {
             lifecycle: Lifecycle::new(me, lock.own.clone(), self.spec.clone(), precautions.is_restored),

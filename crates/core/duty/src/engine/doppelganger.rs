@@ -16,43 +16,10 @@ use crate::{
 };
 
 impl Engine {
-    /// Sets whether the node was restored from a backup. This affects only a running doppelganger check, which then holds back all
-    /// validators until the key shares are known to be current.
-    pub fn restored(mut self, is_restored: bool) -> Engine {
-        if let Some(check) = self.doppelganger.as_mut().filter(|_| is_restored) {
-            check.wait_after_restore();
-        }
-        self
-    }
-
-    /// Sets whether a ceremony has made all keys, so that nobody has the full ones. Call this after [`restored`](Engine::restored).
-    pub fn with_ceremony_keys(mut self, are_all: bool) -> Engine {
-        if let Some(check) = self.doppelganger.as_mut().filter(|_| are_all) {
-            check.rule_out_full_keys();
-        }
-        self
-    }
-
-    pub fn confirm_shares(&mut self, are_confirmed: bool) {
+    pub(super) fn confirm_shares(&mut self, are_confirmed: bool) {
         if let Some(check) = &mut self.doppelganger {
             check.confirm_shares(are_confirmed);
         }
-    }
-
-    /// Limits a running doppelganger check to these validators, as stored by [`Output::StoreUnchecked`]. With `None`, it covers all.
-    pub fn checking_only(mut self, unchecked: Option<&BTreeSet<GroupKey>>) -> Engine {
-        if let Some((check, unchecked)) = self.doppelganger.as_mut().zip(unchecked) {
-            check.limit_to(unchecked);
-        }
-        self
-    }
-
-    /// Keeps these unchecked validators from passing for being quiet, as [`barred`](Engine::barred) listed them before a restart.
-    pub fn barring(mut self, barred: &BTreeSet<GroupKey>) -> Engine {
-        if let Some(check) = &mut self.doppelganger {
-            check.bar(barred);
-        }
-        self
     }
 
     /// Whether the doppelganger check keeps this node from signing for all of its active validators. False if none is active, because the
@@ -143,9 +110,8 @@ impl Engine {
         liveness: Option<Liveness>,
         out: &mut Vec<Output>,
     ) {
-        if !self.doppelganger.as_ref().is_some_and(|check| check.awaits(epoch)) {
-            return;
-        }
+        let Some(check) = self.doppelganger.as_ref().filter(|check| check.awaits(epoch)) else { return };
+        let epochs = check.needed_epochs();
 
         let mut validators = BTreeSet::new();
         let on_duty: Vec<GroupKey> =
@@ -154,7 +120,6 @@ impl Engine {
             validators = check.assess(liveness.as_ref(), on_duty.into_iter());
         });
         if !validators.is_empty() {
-            let epochs = self.config.doppelganger_epochs;
             out.push(Output::Event(EngineEvent::DoppelgangerFound { epoch, validators, epochs }));
         }
     }

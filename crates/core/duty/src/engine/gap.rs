@@ -2,25 +2,24 @@
 
 use cluster::GroupKey;
 use eth::{Epoch, Slot};
-use qbft::PeerIndex;
+use qbft::{PeerIndex, Time};
 
 use super::{Engine, Job, MAX_JOBS};
 use crate::gap::GapCheck;
+use crate::window::Window;
 use crate::{
-    Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, GapWait, Output, Partial, SearchResult, Sighting,
-    Verify,
+    Config, Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, GapWait, Output, Partial, SearchResult,
+    Sighting, StartState, Verify,
 };
 
-impl Engine {
-    /// Enables the gap check. `last_attested` is the highest target epoch among the slashing DB's records. It must not come from a floor,
-    /// which a start or a single peer can raise.
-    pub fn checking_gaps(mut self, last_attested: Option<Epoch>) -> Engine {
-        let is_before_genesis = self.began < self.window.slot_start(Slot(0));
-        let last_attested = last_attested.or(is_before_genesis.then_some(Epoch(0)));
-        self.gap = Some(GapCheck::new(last_attested, qbft::faults(self.config.peers)));
-        self
-    }
+/// Creates the gap check of a node that starts at `now`, unless it is disabled.
+pub(super) fn begin(config: &Config, start: &StartState, window: &Window, now: Time) -> Option<GapCheck> {
+    let is_before_genesis = now < window.slot_start(Slot(0));
+    let last_attested = start.last_attested.or(is_before_genesis.then_some(Epoch(0)));
+    start.checks_gaps.then(|| GapCheck::new(last_attested, qbft::faults(config.peers)))
+}
 
+impl Engine {
     /// Returns why the gap check holds back the decided duty, and records that it does.
     pub(super) fn wait_for_gap_check(&mut self, duty: Duty) -> Option<GapWait> {
         let (slot, epoch) = (self.slot_at(self.now), self.current_epoch());

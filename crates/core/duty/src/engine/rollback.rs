@@ -12,24 +12,36 @@ use crate::rollback::trust::{ChainTime, ClusterSize, Found, StartCheck, Trust, T
 use crate::rollback::{InstanceId, PeerMemory, RollbackCheck};
 use crate::window::Window;
 use crate::{
-    EngineEvent, Marker, Output, PeerWatermarks, Signed, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    EngineEvent, Marker, Output, PeerWatermarks, Signed, StartState, WatermarkQuery, WatermarkQueryId,
+    WatermarkReply,
 };
 
 /// Creates the check that detects an outdated slashing protection database (the rollback check), for a node that starts at `now`.
-pub(super) fn begin(config: &Config, window: &Window, now: Time) -> RollbackCheck {
+pub(super) fn begin(config: &Config, start: &StartState, window: &Window, now: Time) -> RollbackCheck {
     let others = config.peers.saturating_sub(1);
     let size = ClusterSize { others, faults: qbft::faults(config.peers) };
     let reason = if now < window.slot_start(Slot(0)) {
         Some(TrustReason::BeforeGenesis)
     } else if others == 0 {
         Some(TrustReason::Alone)
-    } else if config.trusts_ledger {
+    } else if start.trusts_ledger {
         Some(TrustReason::Operator)
     } else {
         None
     };
     let id = InstanceId { began: now, nonce: config.nonce };
-    RollbackCheck::new(id, Trust::new(size, now, reason), config.peers, window)
+    let mut check = RollbackCheck::new(id, Trust::new(size, now, reason), config.peers, window);
+
+    if let Some(mut memory) = start.peer_memory.clone() {
+        let is_other_peer = |peer: &PeerIndex| *peer != config.me && usize::from(peer.0) < config.peers;
+        memory.seen.retain(|peer, _| is_other_peer(peer));
+        memory.linked.retain(|peer, _| is_other_peer(peer));
+        for seen in memory.seen.values_mut() {
+            seen.retain(|key, _| config.validators.contains_key(key));
+        }
+        check.restore_memory(memory, window.slot_ns());
+    }
+    check
 }
 
 /// Returns the time until which a newly started node only observes consensus. The node does not vote on duties whose consensus starts
@@ -54,17 +66,6 @@ pub(super) fn observes_until(
 }
 
 impl Engine {
-    /// Restores the stored record of the highest epochs and slots that each peer has signed, as saved by this node's previous run.
-    pub fn remembering(mut self, mut memory: PeerMemory) -> Engine {
-        memory.seen.retain(|peer, _| self.is_other_peer(*peer));
-        memory.linked.retain(|peer, _| self.is_other_peer(*peer));
-        for seen in memory.seen.values_mut() {
-            seen.retain(|key, _| self.is_ours(key));
-        }
-        self.rollback.restore_memory(memory, self.window.slot_ns());
-        self
-    }
-
     /// Returns the highest epochs and slot that this node has seen each peer sign, and the period over which it has recorded them. Persist
     /// the result across restarts: peers query this record to check whether their slashing protection databases are outdated.
     pub fn memory(&self) -> PeerMemory {

@@ -47,8 +47,6 @@ impl Node {
             min_bid_gwei: 0,
             builders: Default::default(),
             nonce: [0; 16],
-            trusts_ledger: true,
-            doppelganger_epochs: 0,
         };
         Node {
             config,

@@ -1,7 +1,7 @@
 //! Whatever arrives last, the engine acts on it in that very step. Each test goes through every order of what a duty waits for, and
 //! lets no time pass, so a timer cannot make up for a missed reaction.
 
-use duty::{AttestationEpochs, DutyKind, Time, Watermark, Watermarks};
+use duty::{AttestationEpochs, DutyKind, StartState, Time, Watermark, Watermarks};
 use eth::{Epoch, Fork, Slot};
 use qbft::Kind;
 use sim::world::fake::key;
@@ -236,7 +236,7 @@ fn a_withheld_decision_goes_to_the_ledger_in_the_step_that_ends_the_rollback_che
         for order in
             orders(&[Start::Decision, Start::Reports(1), Start::Reports(2), Start::Head, Start::LedgerWrites])
         {
-            let mut scene = Scene::started(fork, SLOT, |config| config.trusts_ledger = false);
+            let mut scene = Scene::started_from(&StartState::default(), fork, SLOT, |_| {});
             scene.hold_back(Responder::Ledger);
             scene.learn_duties();
             scene.jump_to(case.due(&scene));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cluster::GroupKey;
 use duty::{
     Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, IncludedAttestation, Input, Liveness, Marker,
-    OpenDuty, Output, PartialSet, Reason, SearchResult,
+    OpenDuty, Output, PartialSet, Reason, SearchResult, StartState,
 };
 use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
@@ -19,7 +19,12 @@ use crate::node::{Node, Outputs, data, settings, vote_of};
 
 /// A node that started in epoch 1 and demands two quiet epochs.
 fn checking() -> Node {
-    let mut node = Node::started(&settings(), (9, 6_000), |config| config.doppelganger_epochs = 2);
+    checking_from(StartState::default())
+}
+
+fn checking_from(start: StartState) -> Node {
+    let start = StartState { trusts_ledger: true, doppelganger_epochs: 2, ..start };
+    let mut node = Node::started_from(&start, &settings(), (9, 6_000), |_| {});
     (1..3).for_each(|epoch| _ = node.resolve(epoch));
     node
 }
@@ -223,8 +228,7 @@ fn a_queued_validator_needs_two_active_epochs_while_the_others_sign() {
 
 #[test]
 fn a_restart_checks_only_the_validators_that_had_not_passed() {
-    let mut node = checking();
-    node.engine = node.engine.checking_only(Some(&[key(0)].into()));
+    let mut node = checking_from(StartState { unchecked: Some([key(0)].into()), ..StartState::default() });
     assert!(!node.engine.is_checking_for_doppelgangers());
     assert_eq!(rejections(&mut node, 10), [].into());
 }
@@ -309,10 +313,12 @@ fn the_clusters_own_messages_do_not_prolong_the_check_and_no_client_is_blamed_fo
     assert!(watched.contains(&SyncMessage) && watched.contains(&PayloadAttestation), "{watched:?}");
 }
 
+fn after_restore() -> StartState {
+    StartState { is_restored: true, unchecked: Some(BTreeSet::new()), ..StartState::default() }
+}
+
 fn unconfirmed() -> Node {
-    let mut node = checking();
-    node.engine = node.engine.restored(true).checking_only(Some(&BTreeSet::new()));
-    node
+    checking_from(after_restore())
 }
 
 fn restored() -> Node {
@@ -342,8 +348,9 @@ fn with_shares_in_doubt_a_live_validator_shows_no_removal() {
 
 #[test]
 fn only_restored_ceremony_keys_do_not_wait_for_their_activation() {
-    for (mut node, passes) in [(restored(), true), (checking(), false)] {
-        node.engine = node.engine.with_ceremony_keys(true);
+    for (start, passes) in [(after_restore(), true), (StartState::default(), false)] {
+        let mut node =
+            checking_from(StartState { has_ceremony_keys: true, are_shares_confirmed: true, ..start });
         report_inactive(&mut node, 2, &[6]);
         assert_eq!(deletes_marker(&report_inactive(&mut node, 3, &[6])), passes);
     }
@@ -438,8 +445,7 @@ fn signatures_of_different_epochs_do_not_add_up_and_a_quiet_chain_ends_the_wait(
 
 #[test]
 fn a_restore_does_not_end_the_check_of_split_keys_that_are_still_queued() {
-    let mut node = checking();
-    node.engine = node.engine.restored(true);
+    let mut node = checking_from(StartState { is_restored: true, ..StartState::default() });
     node.step(Input::SharesConfirmed(true));
     report_inactive(&mut node, 2, &[6]);
 
@@ -466,8 +472,8 @@ fn a_restored_cluster_never_signs_for_a_handed_over_validator_even_during_its_ou
     assert!(!node.engine.waits_after_restore(), "the other validators sign again");
     assert_eq!((stored_unchecked(&ended), node.engine.barred()), (Some(&[key(6)].into()), [key(6)].into()));
 
-    let mut restarted = checking();
-    restarted.engine = restarted.engine.checking_only(Some(&[key(6)].into())).barring(&[key(6)].into());
+    let (unchecked, barred) = (Some([key(6)].into()), [key(6)].into());
+    let restarted = checking_from(StartState { unchecked, barred, ..StartState::default() });
     for (mut node, first) in [(node, 4), (restarted, 2)] {
         (first..8).for_each(|epoch| assert!(!deletes_marker(&report_on_chain(&mut node, epoch, &[]))));
     }

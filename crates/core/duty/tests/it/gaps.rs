@@ -1,7 +1,8 @@
 //! The gap check: a node that has not attested for two epochs makes sure that nobody else has taken over.
 
 use duty::{
-    Content, EngineEvent, GapWait, IncludedAttestation, Input, Output, Reason, SearchResult, Signed, Value,
+    Content, EngineEvent, GapWait, IncludedAttestation, Input, Output, Reason, SearchResult, Signed,
+    StartState, Value,
 };
 use eth::{Epoch, Root, Slot};
 use sim::world::beacon::value;
@@ -14,9 +15,11 @@ use crate::node::{Node, Outputs, settings};
 
 /// A node that has started in slot 80, which begins epoch 10. Returns the outputs of learning its duties too.
 pub(crate) fn returning(last_attested: Option<u64>) -> (Node, Outputs) {
-    let mut node =
-        Node::started(&settings(), (80, 6_000), |config| config.rules = duty::ConsensusRules::FAST);
-    node.engine = node.engine.checking_gaps(last_attested.map(Epoch));
+    let start =
+        StartState { checks_gaps: true, last_attested: last_attested.map(Epoch), ..StartState::trusting() };
+    let mut node = Node::started_from(&start, &settings(), (80, 6_000), |config| {
+        config.rules = duty::ConsensusRules::FAST
+    });
     let outputs = node.resolve(10);
     (node, outputs)
 }

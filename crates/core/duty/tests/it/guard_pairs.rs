@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use duty::beacon_nodes::Role;
-use duty::{BeaconNodeId, BrakeRecord, DutyKind, Input, InstanceId, Time, WatermarkReply, Watermarks};
+use duty::{
+    BeaconNodeId, BrakeRecord, DutyKind, Input, InstanceId, StartState, Time, WatermarkReply, Watermarks,
+};
 use eth::Fork;
 use qbft::PeerIndex;
 use sim::world::chain::validator_index;
@@ -55,17 +57,18 @@ struct Guarded {
 impl Guarded {
     fn by(guards: [Guard; 2], kind: DutyKind) -> Guarded {
         let has = |guard| guards.contains(&guard);
-        let mut scene = Scene::started(Fork::Fulu, SLOT, |config| {
-            config.trusts_ledger = !has(Unwitnessed);
-            config.doppelganger_epochs = if has(Doppelganger) || has(Restored) { 2 } else { 0 };
+        let start = StartState {
+            trusts_ledger: !has(Unwitnessed),
+            doppelganger_epochs: if has(Doppelganger) || has(Restored) { 2 } else { 0 },
+            is_restored: has(Restored),
+            unchecked: has(Restored).then(BTreeSet::new),
+            ..StartState::default()
+        };
+        let mut scene = Scene::started_from(&start, Fork::Fulu, SLOT, |config| {
             if has(OtherSource) {
                 (config.threshold, config.beacon_nodes.roles) = (4, vec![Role::Main]);
             }
         });
-        scene.node.engine = scene.node.engine.restored(has(Restored));
-        if has(Restored) {
-            scene.node.engine = scene.node.engine.checking_only(Some(&BTreeSet::new()));
-        }
         scene.hold_back(Responder::Values);
         scene.learn_duties();
         scene.jump_to(scene.node.time(SLOT, due_ms(Fork::Fulu, kind)));

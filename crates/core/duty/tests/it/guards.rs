@@ -1,7 +1,7 @@
 //! Guards that lie behind each other. A test that goes the usual way stops at the first of them, so each test here takes every
 //! way on which one guard stands alone.
 
-use duty::{ClientQuery, Duty, DutyKind, Input, Signed, ValidatorConfig, Watermark, Watermarks};
+use duty::{ClientQuery, Duty, DutyKind, Input, Signed, StartState, ValidatorConfig, Watermark, Watermarks};
 use eth::{Address, Epoch, Fork, Slot};
 use qbft::Kind;
 use sim::world::beacon::Beacon;
@@ -157,7 +157,7 @@ fn with_duties_alive(
     duties: &[(u64, DutyKind)],
     stage: Stage,
 ) -> (Scene, Vec<Sample>, Vec<Input>) {
-    let mut scene = Scene::started(fork, 10, |config| config.trusts_ledger = false);
+    let mut scene = Scene::started_from(&StartState::default(), fork, 10, |_| {});
     scene.learn_duties();
     [1, 2].into_iter().for_each(|peer| scene.peer_reports(peer, Watermarks::new()));
     scene.wake_through(scene.node.time(now, 4_000));

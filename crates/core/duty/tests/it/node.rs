@@ -7,8 +7,8 @@ use std::sync::Arc;
 use cluster::GroupKey;
 use duty::{
     ClientQuery, ClientResponse, Config, ConsensusMessage, Content, Duty, Engine, EngineEvent, Fetch, Input,
-    JobId, Output, Partial, PartialSet, Reason, RequestId, Signed, Submission, Time, To, ValidatorConfig,
-    Value, Verify,
+    JobId, Output, Partial, PartialSet, Reason, RequestId, Signed, StartState, Submission, Time, To,
+    ValidatorConfig, Value, Verify,
 };
 use eth::{AttestationData, Epoch, Fork, Genesis, Preset, Root, SingleAttestation, Slot, Spec, Version};
 use qbft::{Hash, Kind, Message, PeerIndex, Round};
@@ -57,7 +57,12 @@ impl Node {
     }
 
     /// A node that started that many milliseconds into the slot and knows nothing yet.
-    pub(crate) fn started(
+    pub(crate) fn started(settings: &Settings, at: (u64, i64), change: impl FnOnce(&mut Config)) -> Node {
+        Node::started_from(&StartState::trusting(), settings, at, change)
+    }
+
+    pub(crate) fn started_from(
+        start: &StartState,
         settings: &Settings,
         (slot, ms): (u64, i64),
         change: impl FnOnce(&mut Config),
@@ -75,8 +80,6 @@ impl Node {
             min_bid_gwei: 0,
             builders: Default::default(),
             nonce: [1; 16],
-            trusts_ledger: true,
-            doppelganger_epochs: 0,
         };
         change(&mut config);
         let spec = config.spec.clone();
@@ -85,7 +88,7 @@ impl Node {
         let mut ledger = Ledger::open(store).expect("an empty store opens");
         ledger.register(config.validators.keys().copied()).expect("an empty store takes keys");
         let chain = Chain::new(spec.clone(), settings, Cryptography::Simulated);
-        Node { engine: Engine::new(config, now), ledger, chain, spec, now, requests: 0 }
+        Node { engine: Engine::new(config, start, now), ledger, chain, spec, now, requests: 0 }
     }
 
     pub(crate) fn time(&self, slot: u64, ms: i64) -> Time {

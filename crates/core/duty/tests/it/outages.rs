@@ -1,7 +1,9 @@
 //! Long outages, for every kind of duty in every stage in which it can be stuck. `Node::step` checks after each step that the next
 //! wake-up lies ahead.
 
-use duty::{AttestationEpochs, DutyKind, EngineEvent, Input, Output, Reason, Watermark, Watermarks};
+use duty::{
+    AttestationEpochs, DutyKind, EngineEvent, Input, Output, Reason, StartState, Watermark, Watermarks,
+};
 use eth::{Epoch, Fork, Slot};
 use qbft::PeerIndex;
 use sim::world::beacon::Beacon;
@@ -141,7 +143,7 @@ fn a_node_that_cannot_finish_its_rollback_check_wakes_a_few_times_a_slot_and_sig
     };
     // With no peer, nothing is reported. With one, the floors are due but the clock is not confirmed. With two, the ledger fails.
     for (peers, delay_ms) in (0..3).flat_map(|peers| [0, 3_600_000].map(|delay_ms| (peers, delay_ms))) {
-        let mut scene = Scene::started(Fork::Fulu, SLOT, |config| config.trusts_ledger = false);
+        let mut scene = Scene::started_from(&StartState::default(), Fork::Fulu, SLOT, |_| {});
         scene.hold_back(Responder::Ledger);
         for peer in 1..=peers {
             scene.step(Input::Connected(PeerIndex(peer)));

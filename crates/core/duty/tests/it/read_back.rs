@@ -1,6 +1,6 @@
 //! What a restarted engine makes of all that its node reads back from disk, for every kind that is stored.
 
-use duty::{DutyKind, Input, Output, PeerMemory, Watermarks};
+use duty::{DutyKind, Input, Output, PeerMemory, StartState, Watermarks};
 use eth::Fork;
 use qbft::PeerIndex;
 
@@ -81,8 +81,8 @@ fn what_was_seen_of_peers_outlasts_one_restart_after_the_other_for_every_kind() 
             let memory = stored(&scene);
             assert_eq!(memory.seen.get(&PeerIndex(2)).cloned().unwrap_or_default(), seen, "{fork} {kind}");
             assert_eq!((memory.since, memory.until), (began, scene.node.now), "{fork} {kind}, slot {slot}");
-            scene = Scene::started(fork, slot + 1, |_| {});
-            scene.node.engine = scene.node.engine.remembering(memory);
+            let start = StartState { peer_memory: Some(memory), ..StartState::trusting() };
+            scene = Scene::started_from(&start, fork, slot + 1, |_| {});
         }
     }
 }
@@ -95,8 +95,8 @@ fn a_break_in_listening_is_not_forgotten_by_a_later_restart() {
     for (slot, is_after_a_break) in [(SLOT + 1, false), (SLOT + 4, true), (SLOT + 5, false)] {
         scene.wait(6_000);
         let memory = stored(&scene);
-        scene = Scene::started(Fork::Fulu, slot, |_| {});
-        scene.node.engine = scene.node.engine.remembering(memory);
+        let start = StartState { peer_memory: Some(memory), ..StartState::trusting() };
+        scene = Scene::started_from(&start, Fork::Fulu, slot, |_| {});
         if is_after_a_break {
             since = scene.node.now;
         }

@@ -3,8 +3,8 @@
 use cluster::GroupKey;
 use duty::{
     AttestationEpochs, DuplicateStatus, Duty, DutyKind, EngineEvent, Input, InstanceId, Output, PeerMemory,
-    PeerWatermarks, Reason, Time, TrustReason, Watermark, WatermarkQuery, WatermarkQueryId, WatermarkReply,
-    Watermarks,
+    PeerWatermarks, Reason, StartState, Time, TrustReason, Watermark, WatermarkQuery, WatermarkQueryId,
+    WatermarkReply, Watermarks,
 };
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
@@ -42,9 +42,14 @@ fn queried(outputs: &Outputs) -> Vec<u8> {
     outputs.0.iter().filter_map(to).collect()
 }
 
+fn remembering(memory: PeerMemory, at: (u64, i64)) -> Node {
+    let start = StartState { peer_memory: Some(memory), ..StartState::trusting() };
+    Node::started_from(&start, &settings(), at, |_| {})
+}
+
 /// A node that does not trust its ledger yet, with connections to all peers.
 fn doubtful() -> Node {
-    let mut node = Node::started(&settings(), (9, 6_000), |config| config.trusts_ledger = false);
+    let mut node = Node::started_from(&StartState::default(), &settings(), (9, 6_000), |_| {});
     (0..3).for_each(|epoch| _ = node.resolve(epoch));
     (1..4).for_each(|peer| _ = node.step(Input::Connected(PeerIndex(peer))));
     node
@@ -52,10 +57,9 @@ fn doubtful() -> Node {
 
 #[test]
 fn what_a_previous_process_has_seen_of_its_peers_is_remembered() {
-    let mut node = Node::before(10);
     let seen = |target| Watermarks::from([(key(1), voted(target)), (key(200), voted(target))]);
     let stored: PeerWatermarks = [0, 1, 2, 4, 9].map(|peer| (PeerIndex(peer), seen(1))).into();
-    node.engine = node.engine.remembering(PeerMemory { seen: stored, ..PeerMemory::default() });
+    let mut node = remembering(PeerMemory { seen: stored, ..PeerMemory::default() }, (9, 6_000));
     let ours = Watermarks::from([(key(1), voted(1))]);
     let expected = PeerWatermarks::from([1, 2].map(|peer| (PeerIndex(peer), ours.clone())));
     assert_eq!(*node.engine.peer_watermarks(), expected, "of its peers, and of its own validators");
@@ -223,8 +227,8 @@ fn a_late_peer_takes_back_only_the_permits_that_conflict_with_what_it_saw() {
 #[test]
 fn a_node_that_cannot_have_signed_before_queries_nobody() {
     let withholds = |ms, peers| {
-        let node = Node::started(&settings(), (0, ms), |config| {
-            (config.peers, config.threshold, config.trusts_ledger) = (peers, qbft::quorum(peers), false);
+        let node = Node::started_from(&StartState::default(), &settings(), (0, ms), |config| {
+            (config.peers, config.threshold) = (peers, qbft::quorum(peers));
         });
         node.engine.withholds()
     };
@@ -309,10 +313,9 @@ fn peers_are_queried_every_second_until_the_ledger_is_trusted_and_then_twice_a_s
 #[test]
 fn a_node_that_was_away_for_a_slot_at_most_has_received_everything() {
     for (break_ms, is_bridged) in [(12_000, true), (12_001, false)] {
-        let mut node = Node::before(10);
-        let (began, since) = (node.now, Time(5));
+        let (began, since) = (Node::before(10).now, Time(5));
         let memory = PeerMemory { since, until: began.plus_ms(-break_ms), ..PeerMemory::default() };
-        node.engine = node.engine.remembering(memory);
+        let mut node = remembering(memory, (9, 6_000));
         let reported = requests(&mut node, 1, 1, None).0.into_iter().find_map(|output| match output {
             Output::WatermarkReply { reply, .. } => reply.since,
             _ => None,
@@ -343,8 +346,7 @@ fn a_link_begins_anew_when_a_peer_was_silent_for_more_than_a_slot_and_a_half() {
     let memory = node.engine.memory();
     assert_eq!(memory.linked.keys().map(|peer| peer.0).collect::<Vec<_>>(), [1, 2]);
     for (start, is_kept) in [((14, 1), true), ((14, 2), false)] {
-        let mut next = Node::started(&settings(), start, |_| {});
-        next.engine = next.engine.remembering(memory.clone());
+        let mut next = remembering(memory.clone(), start);
         let (since, now) = (linked_since(&mut next, 1, (15, 0)), next.now);
         assert_eq!(since, Some(if is_kept { again } else { now }));
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::GroupKey;
 use duty::{
     ClientQuery, ClientResponse, Config, Duty, DutyKind, EngineEvent, Input, Output, PartialSet, Signed,
-    Submission, Time, Value, WatermarkReply, Watermarks,
+    StartState, Submission, Time, Value, WatermarkReply, Watermarks,
 };
 use eth::{
     BeaconCommitteeSelection, Fork, PayloadAttestationMessage, PayloadSignature, SignatureBytes,
@@ -62,8 +62,17 @@ impl Scene {
 
     /// The same node before it knows the duties.
     pub(crate) fn started(fork: Fork, slot: u64, change: impl FnOnce(&mut Config)) -> Scene {
+        Scene::started_from(&StartState::trusting(), fork, slot, change)
+    }
+
+    pub(crate) fn started_from(
+        start: &StartState,
+        fork: Fork,
+        slot: u64,
+        change: impl FnOnce(&mut Config),
+    ) -> Scene {
         let settings = Settings { propose_every: 1, ..settings() };
-        let node = Node::started(&settings, (slot - 1, 6_000), |config| {
+        let node = Node::started_from(start, &settings, (slot - 1, 6_000), |config| {
             config.spec = spec(fork);
             change(config);
         });

@@ -2,8 +2,8 @@
 //! count for a later one, and peers take their time.
 
 use duty::{
-    AttestationEpochs, DuplicateStatus, DutyKind, EngineEvent, Input, InstanceId, Output, Reason, Time,
-    Watermark, WatermarkQuery, WatermarkQueryId, WatermarkReply, Watermarks,
+    AttestationEpochs, DuplicateStatus, DutyKind, EngineEvent, Input, InstanceId, Output, Reason, StartState,
+    Time, Watermark, WatermarkQuery, WatermarkQueryId, WatermarkReply, Watermarks,
 };
 use eth::{Epoch, Fork};
 use qbft::PeerIndex;
@@ -21,7 +21,8 @@ const EPISODES: [u64; 3] = [2, 6, 10];
 
 /// A node that has passed the check of its start, or was spared it by its operator.
 fn running(trusts_ledger: bool) -> Scene {
-    let mut scene = Scene::started(Fork::Fulu, 10, |config| config.trusts_ledger = trusts_ledger);
+    let mut scene =
+        Scene::started_from(&StartState { trusts_ledger, ..StartState::default() }, Fork::Fulu, 10, |_| {});
     for peer in 1..4 {
         scene.step(Input::Connected(PeerIndex(peer)));
         scene.peer_reports(peer, Watermarks::new());

@@ -11,7 +11,6 @@ use cluster::{GroupKey, Lock, NodeKey};
 use serde::{Deserialize, Serialize};
 
 use super::proposer_config::{NodeFacts, Outcome};
-use super::startup_checks::StartupChecks;
 use crate::RestartReason;
 use crate::error::Failure;
 
@@ -99,7 +98,7 @@ pub(crate) enum Response {
     /// The result of a signing or slashing protection request ([`Request::Custody`]). `None` if the slashing protection database has
     /// already been closed.
     Custody(Option<custody::request::Response>),
-    StartupChecks(StartupChecks),
+    StartState(duty::StartState),
     ProposerConfig(Outcome),
     ExposedSecrets(Vec<String>),
     /// The response to `Request::AwaitFileChange`. False if the keeper cannot watch the files, and has not waited.

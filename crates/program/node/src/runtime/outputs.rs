@@ -143,7 +143,7 @@ impl Runtime {
 
         // From here on, the check is only about other clients.
         if self.parts.status.update(|state| std::mem::take(&mut state.is_restored)) {
-            crate::keeper::startup_checks::log_barred(barred);
+            crate::keeper::start_state::log_barred(barred);
         }
 
         match ledger_setup::write_unchecked_validators(&self.parts.data, validators, barred) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use beacon::server::Server;
 use diagnosis::risk::{Risk, StoredFile};
-use duty::{Engine, PeerMemory};
+use duty::{Engine, PeerMemory, StartState};
 use eth::KnownChain;
 use prometheus_client::registry::Registry;
 use recording::Recorder;
@@ -102,7 +102,7 @@ impl Node {
             has_new_shares,
             is_unused: unused_since.is_some(),
         };
-        let Response::StartupChecks(startup_checks) = keeper.request(opening).await? else {
+        let Response::StartState(start) = keeper.request(opening).await? else {
             return Err(Failure::new("the key process did not open the slashing DB").into());
         };
         let ledger = keeper.custody(Arc::clone(&spec));
@@ -156,17 +156,12 @@ impl Node {
 
         let watermark_file = WatermarkFile::of(&config.data, membership.lock.lock_hash);
         let began = unused_since.unwrap_or_else(|| clock.now());
-        let mut engine = Engine::new(settings::engine(config, membership, spec, &startup_checks), began)
-            .restored(startup_checks.is_restored)
-            .with_ceremony_keys(settings::has_ceremony_keys(config, membership))
-            .checking_only(startup_checks.unchecked.as_ref())
-            .barring(&startup_checks.barred);
-        if config.checks_gaps() {
-            engine = engine.checking_gaps(startup_checks.last_attested);
-        }
-        status.update(|state| state.is_restored = startup_checks.is_restored);
-        status.update(|state| state.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers());
-        let engine = engine.remembering(watermark_file.load());
+        let remembering = StartState { peer_memory: Some(watermark_file.load()), ..start.clone() };
+        let engine = Engine::new(settings::engine(config, membership, spec), &remembering, began);
+        status.update(|state| {
+            state.is_restored = start.is_restored;
+            state.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers();
+        });
         let (peer_watermarks, latest) = watch::channel(PeerMemory::default().into());
         let writers = Tasks(vec![(
             "the peer watermark task",
@@ -191,7 +186,7 @@ impl Node {
             new_shares_begin: first_slot,
             peer_watermarks,
             brake,
-            recorder: Recorder::start(settings::recorder(config, membership, spec, &startup_checks, began)?),
+            recorder: Recorder::start(settings::recorder(config, membership, spec, &start, began)?),
             keys: membership.key_table(),
             metrics: parts.metrics.clone(),
             status: Arc::clone(status),
@@ -226,7 +221,7 @@ impl Node {
             fee_updates,
             brake: brake_records,
             peer_reports,
-            is_restored: startup_checks.is_restored,
+            is_restored: start.is_restored,
             unconfined_reason,
         };
         parts.follow_lifecycle(&mut tasks, &chain, lifecycle, runtime.input_sender());

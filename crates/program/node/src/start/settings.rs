@@ -16,7 +16,6 @@ use store::cluster_files::Membership;
 use telemetry::metrics::Metrics;
 
 use crate::chain::Builders;
-use crate::keeper::startup_checks::StartupChecks;
 use crate::process::OpenFiles;
 use crate::{Config, Error};
 
@@ -167,11 +166,6 @@ pub(super) fn network(
     }
 }
 
-/// Whether a ceremony has made all keys, so that no other client can have one.
-pub(super) fn has_ceremony_keys(config: &Config, membership: &Membership) -> bool {
-    !store::ledger_setup::are_keys_split(&config.data) && membership.lock.definition.imports() == 0
-}
-
 pub(super) fn identity(config: &Config, membership: &Membership) -> Identity {
     let definition = &membership.lock.definition;
     let peers = peer_names(config, membership);
@@ -210,7 +204,7 @@ pub(super) fn recorder(
     config: &Config,
     membership: &Membership,
     spec: &Arc<Spec>,
-    startup_checks: &StartupChecks,
+    start: &duty::StartState,
     began: Time,
 ) -> Result<recording::RecorderConfig, Error> {
     Ok(recording::RecorderConfig {
@@ -220,14 +214,7 @@ pub(super) fn recorder(
         me: membership.me,
         takes_builders: config.takes_builders(),
         min_bid_gwei: config.builder_min_bid,
-        trusts_ledger: startup_checks.trusts_ledger,
-        doppelganger_epochs: startup_checks.doppelganger_epochs,
-        unchecked: startup_checks.unchecked.clone(),
-        is_restored: startup_checks.is_restored,
-        has_ceremony_keys: has_ceremony_keys(config, membership),
-        barred: startup_checks.barred.clone(),
-        checks_gaps: config.checks_gaps(),
-        last_attested: startup_checks.last_attested,
+        start: start.clone(),
         rules: rules(config),
         beacon_nodes: config.beacon_rules(),
         began,
@@ -237,12 +224,7 @@ pub(super) fn recorder(
     })
 }
 
-pub(super) fn engine(
-    config: &Config,
-    membership: &Membership,
-    spec: &Spec,
-    startup_checks: &StartupChecks,
-) -> duty::Config {
+pub(super) fn engine(config: &Config, membership: &Membership, spec: &Spec) -> duty::Config {
     duty::Config {
         spec: spec.clone(),
         me: membership.me,
@@ -255,8 +237,6 @@ pub(super) fn engine(
         rules: rules(config),
         beacon_nodes: config.beacon_rules(),
         nonce: nonce(),
-        trusts_ledger: startup_checks.trusts_ledger,
-        doppelganger_epochs: startup_checks.doppelganger_epochs,
     }
 }
 

@@ -8,7 +8,6 @@ use fixtures::cluster;
 use store::cluster_files::Membership;
 
 use super::*;
-use crate::keeper::startup_checks::StartupChecks;
 use crate::testing::config;
 
 /// Starts a node whose beacon node never responds, applies `act` to it, and runs it until it exits.
@@ -183,12 +182,7 @@ fn the_engine_and_the_client_have_the_beacon_nodes_in_the_same_order() {
         ..config(place.path(), &cluster, &cluster.lock.to_json())
     };
     let membership = Membership::load(&config.membership()).expect("the files are sound");
-    let engine = settings::engine(
-        &config,
-        &membership,
-        &crate::chain::tests::local_spec(Fork::Fulu),
-        &StartupChecks::default(),
-    );
+    let engine = settings::engine(&config, &membership, &crate::chain::tests::local_spec(Fork::Fulu));
     let roles = vec![Role::Main, Role::Fallback, Role::Spare];
     assert_eq!(engine.beacon_nodes, BeaconRules { roles, quorum: Some(2), two_clients: true });
     let client = settings::client(&config, &membership, None);
@@ -202,12 +196,7 @@ fn the_engine_learns_that_the_client_needs_full_blocks() {
     let membership = Membership::load(&config.membership()).expect("the files are sound");
     for full_blocks in [false, true] {
         config.full_blocks = full_blocks;
-        let engine = settings::engine(
-            &config,
-            &membership,
-            &crate::chain::tests::local_spec(Fork::Fulu),
-            &StartupChecks::default(),
-        );
+        let engine = settings::engine(&config, &membership, &crate::chain::tests::local_spec(Fork::Fulu));
         assert_eq!(
             (engine.rules.needs_full_blocks, engine.rules.protocol),
             (full_blocks, duty::Protocol::Fast)

@@ -103,12 +103,10 @@ fn a_replay_assesses_the_beacon_nodes_as_the_node_did_and_watches_none_if_the_he
         min_bid_gwei: 0,
         builders: Default::default(),
         nonce: [0; 16],
-        trusts_ledger: true,
-        doppelganger_epochs: 0,
         rules: ConsensusRules::CHARON,
         beacon_nodes: rules(),
     };
-    let mut engine = Engine::new(config, Time(0));
+    let mut engine = Engine::new(config, &duty::StartState::trusting(), Time(0));
     let step = |(at, input)| {
         let mut outputs = Vec::new();
         engine.step(Time(at), input, &mut outputs);

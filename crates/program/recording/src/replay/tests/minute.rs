@@ -100,8 +100,6 @@ impl Minute {
             min_bid_gwei: 0,
             builders: Default::default(),
             nonce: [0; 16],
-            trusts_ledger: true,
-            doppelganger_epochs: 0,
             rules: duty::ConsensusRules::FAST,
             beacon_nodes: Default::default(),
         };
@@ -114,7 +112,7 @@ impl Minute {
         let mut minute = Minute {
             validators,
             sync_members,
-            engine: duty::Engine::new(config, began),
+            engine: duty::Engine::new(config, &duty::StartState::trusting(), began),
             ledger,
             writer: Writer::new(recording, Arc::default()),
             events: BTreeMap::new(),
