@@ -6,6 +6,9 @@
 //! A validator also passes when f + 1 peers sign for it, where f is the number of faulty nodes tolerated. One of them is honest, so it has
 //! passed or disabled its own check. The cluster's own attestations then appear on chain, so this node would otherwise wait forever.
 //!
+//! A validator whose attestation is verified during the check is *barred*. It never passes for being quiet, because its other client may
+//! just have an outage. The operator releases it after stopping that client.
+//!
 //! # After a restore from backup
 //!
 //! A restored node signs for no validator at first, because its key shares may be outdated. If the cluster has replaced them since the
@@ -21,7 +24,7 @@
 //! and new shares both sign, the validator can get slashed.
 //!
 //! If all operators restore backups from before a removal of validators, only the chain shows the removal: some validators keep attesting
-//! while the others are silent. The former are *barred*. They never pass for being quiet, because their new client may just have an outage.
+//! while the others are silent. The former are barred.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -34,7 +37,7 @@ use slashing::Rejection;
 use crate::window::Window;
 use crate::{DutyKind, Reason};
 
-/// A validator is barred only after it has attested in so many epochs in a row. One is too few: a cluster that fails in the middle of an
+/// After a restore, a validator is barred only after it has attested in so many epochs in a row. One is too few: a cluster that fails in the middle of an
 /// epoch also leaves some validators silent.
 const BARRING_EPOCHS: u64 = 2;
 
@@ -53,6 +56,10 @@ pub struct DoppelgangerCheck {
     /// How many consecutive quiet epochs a validator needs.
     needed_epochs: u64,
     next: Epoch,
+    /// The first epoch whose attestations can bar a validator. Earlier ones may be from a client that was stopped in time.
+    bars_from: Epoch,
+    /// The slot of the latest bar, or else of the start.
+    barred_in: Slot,
     /// Set while the liveness request for that epoch is in flight. Says whether the block search has covered the epoch.
     requested: Option<bool>,
     /// The validators that have not passed yet.
@@ -64,11 +71,13 @@ pub struct DoppelgangerCheck {
     trusts_inactive: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Unchecked {
     /// The first epoch of the current run of quiet epochs.
     quiet_from: Epoch,
     is_found: bool,
+    /// Whether a block seems to have its attestation for `bars_from` or later.
+    is_suspect: bool,
     /// Whether the validator was still awaiting activation at the last assessment.
     is_inactive: bool,
     is_barred: bool,
@@ -77,8 +86,7 @@ struct Unchecked {
 
 impl Unchecked {
     fn since(quiet_from: Epoch) -> Unchecked {
-        let signing_peers = BTreeSet::new();
-        Unchecked { quiet_from, is_found: false, is_inactive: false, is_barred: false, signing_peers }
+        Unchecked { quiet_from, ..Unchecked::default() }
     }
 }
 
@@ -162,6 +170,8 @@ impl DoppelgangerCheck {
         Some(DoppelgangerCheck {
             needed_epochs: epochs,
             next,
+            bars_from: next,
+            barred_in: window.slot_at(now),
             requested: None,
             unchecked: validators.into_iter().map(|key| (key, Unchecked::since(next))).collect(),
             found: BTreeSet::new(),
@@ -205,7 +215,45 @@ impl DoppelgangerCheck {
         }
     }
 
-    /// Returns the validators that seem to have been handed over.
+    /// Whether an attestation of this validator for `epoch` would bar it, once verified. The wait after a restore has its own rule, because
+    /// the attestations are usually the cluster's.
+    pub(crate) fn would_bar(&self, key: &GroupKey, epoch: Epoch) -> bool {
+        !self.is_restored()
+            && epoch >= self.bars_from
+            && self.unchecked.get(key).is_some_and(|validator| !validator.is_barred)
+    }
+
+    /// Bars all validators that seem to have attested, now that one such attestation of `key` is verified. Its signer probably has the
+    /// other keys too, and verifying each could take longer than its next outage. Returns whether anything has changed.
+    pub(crate) fn bar_suspects(&mut self, key: &GroupKey, epoch: Epoch, now: Slot) -> bool {
+        if !self.would_bar(key, epoch) {
+            return false;
+        }
+
+        let suspects = self.unchecked.iter().filter(|(_, validator)| validator.is_suspect);
+        self.bar(&suspects.map(|(key, _)| *key).collect());
+        self.barred_in = now;
+        true
+    }
+
+    /// Lets the barred validators pass for being quiet after the epoch `now`, unless one was barred after the operator's release in
+    /// `released_in`. Returns whether anything has changed.
+    pub(crate) fn release(&mut self, released_in: Slot, now: Epoch) -> bool {
+        if released_in < self.barred_in || self.barred().next().is_none() {
+            return false;
+        }
+
+        self.bars_from = after(now);
+        for validator in self.unchecked.values_mut() {
+            validator.is_suspect = false;
+            if validator.is_barred {
+                *validator = Unchecked::since(self.bars_from);
+            }
+        }
+        true
+    }
+
+    /// Returns the validators that another client has used, and that never pass for being quiet.
     pub fn barred(&self) -> impl Iterator<Item = GroupKey> {
         self.unchecked.iter().filter(|(_, validator)| validator.is_barred).map(|(key, _)| *key)
     }
@@ -266,6 +314,9 @@ impl DoppelgangerCheck {
     pub fn note_on_chain(&mut self, key: GroupKey, epoch: Epoch) {
         if let Some(restore) = &mut self.restore {
             restore.note_attested(key, epoch);
+        }
+        if self.would_bar(&key, epoch) {
+            self.unchecked.entry(key).and_modify(|validator| validator.is_suspect = true);
         }
 
         let validator = self.unchecked.get_mut(&key).map(|validator| &mut validator.quiet_from);

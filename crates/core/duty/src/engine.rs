@@ -148,7 +148,8 @@ pub struct Engine {
     /// For each peer, the latest slot for which one of its partial signatures was verified as a [`Job::Share`].
     sampled: BTreeMap<PeerIndex, Slot>,
     own_messages: OwnMessages,
-    verifying: BTreeSet<Evidence>,
+    /// Each has its validator's key if that is still under the doppelganger check.
+    verifying: BTreeMap<Evidence, Option<GroupKey>>,
     brake: Brake,
     /// True while a resharing seems to have replaced this node's key shares. The node then signs no attestations or blocks.
     ///
@@ -248,7 +249,7 @@ impl Engine {
             search: SearchProgress::default(),
             sampled: BTreeMap::new(),
             own_messages: OwnMessages::default(),
-            verifying: BTreeSet::new(),
+            verifying: BTreeMap::new(),
             brake: Brake::new(config.peers),
             are_shares_contradicted: false,
             beacon: beacon_nodes::BeaconWatch::new(&config, &window),

@@ -17,6 +17,9 @@ pub struct BrakeRecord {
     pub evidence: BTreeSet<Evidence>,
     /// The slot in which the operator last confirmed that no second signer is running. Only evidence from later slots counts.
     pub acknowledged_until: Option<Slot>,
+    /// The slot in which the operator last released the validators that the doppelganger check had barred. A release of the brake does not
+    /// imply this, because a barred validator may have been handed over.
+    pub bars_released_in: Option<Slot>,
 }
 
 /// A validly signed message on chain that did not come from the cluster.
@@ -73,6 +76,7 @@ impl BrakeRecord {
         self.slashed.extend(other.slashed);
         self.acknowledged.extend(other.acknowledged);
         self.acknowledged_until = self.acknowledged_until.max(other.acknowledged_until);
+        self.bars_released_in = self.bars_released_in.max(other.bars_released_in);
         if other.evidence.last() > self.evidence.last() {
             self.evidence = other.evidence;
         }

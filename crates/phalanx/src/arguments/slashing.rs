@@ -23,7 +23,7 @@ pub(crate) enum Slashing {
     /// Resume signing after a slashing, a second signer, a failed change or a restore
     ///
     /// --slashed and --second-signer release the slashing brake, which stops all validators when one is slashed or something else signs
-    /// with their keys. The node can keep running.
+    /// with their keys. --second-signer also releases validators that the doppelganger check found attesting. The node can keep running.
     ///
     /// --no-new-shares cancels the expiry of the current key shares and continues with them. Use it, with the node stopped, after a key
     /// ceremony in which no operator received a new cluster lock. You can also use it on a restored node that cannot reach all other

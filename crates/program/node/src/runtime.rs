@@ -117,6 +117,8 @@ pub(crate) struct Runtime {
     peer_fault_logged: BTreeMap<qbft::PeerIndex, Instant>,
     /// The peers that have announced on their current connection that they are shutting down.
     leaving_peers: BTreeSet<qbft::PeerIndex>,
+    /// The barred validators that have been logged.
+    barred: BTreeSet<cluster::GroupKey>,
     /// Voluntary exits with this node's partial signature, loaded from disk at startup. Each is resubmitted to the duty engine once its
     /// validator has been found on the chain.
     stored_exits: Vec<SignedVoluntaryExit>,
@@ -139,6 +141,7 @@ impl Runtime {
             began: parts.clock.now(),
             published: telemetry::event_log::PublishedLog::new(parts.engine.threshold()),
             is_checking_for_doppelgangers: parts.engine.is_checking_for_doppelgangers(),
+            barred: parts.engine.barred(),
             parts,
             gathers_proofs: false,
             waiting: BTreeMap::new(),

@@ -66,8 +66,9 @@ impl Line {
                 (line, Some(source)) => Line::From { source: source.0, input: Box::new(line) },
             },
             Input::Brake(stored) => {
-                let BrakeRecord { slashed, acknowledged, evidence, acknowledged_until } = stored.clone();
-                Line::Brake { slashed, acknowledged, evidence, acknowledged_until }
+                let BrakeRecord { slashed, acknowledged, evidence, acknowledged_until, bars_released_in } =
+                    stored.clone();
+                Line::Brake { slashed, acknowledged, evidence, acknowledged_until, bars_released_in }
             }
             Input::SharesContradicted(are_contradicted) => Line::SharesContradicted(*are_contradicted),
             Input::SharesConfirmed(are_confirmed) => Line::SharesConfirmed(*are_confirmed),
@@ -238,8 +239,14 @@ impl Line {
             Line::FetchFailed(name) => {
                 Input::FetchFailed { duty: duty(name)?, source: named.map(BeaconNodeId) }
             }
-            Line::Brake { slashed, acknowledged, evidence, acknowledged_until } => {
-                Input::Brake(BrakeRecord { slashed, acknowledged, evidence, acknowledged_until })
+            Line::Brake { slashed, acknowledged, evidence, acknowledged_until, bars_released_in } => {
+                Input::Brake(BrakeRecord {
+                    slashed,
+                    acknowledged,
+                    evidence,
+                    acknowledged_until,
+                    bars_released_in,
+                })
             }
             Line::Slashed(slashed) => Input::Slashed(slashed),
             Line::FeeRecipients(changed) => {

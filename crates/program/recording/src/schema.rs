@@ -209,6 +209,8 @@ pub(crate) enum Line {
         evidence: BTreeSet<Evidence>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         acknowledged_until: Option<Slot>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        bars_released_in: Option<Slot>,
     },
     SharesContradicted(bool),
     TakesBuilders(bool),

@@ -33,6 +33,8 @@ struct Acknowledged {
     validators: BTreeSet<ValidatorIndex>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     evidence_until_slot: Option<Slot>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    bars_released_in: Option<Slot>,
 }
 
 impl Causes {
@@ -46,6 +48,7 @@ impl Acknowledged {
         Acknowledged {
             validators: record.acknowledged.clone(),
             evidence_until_slot: record.acknowledged_until,
+            bars_released_in: record.bars_released_in,
         }
     }
 }
@@ -56,9 +59,15 @@ impl Acknowledged {
 /// A file exists but cannot be read. The caller must not take this error as permission to sign.
 pub fn read(data: &DataDirectory) -> Result<BrakeRecord, Error> {
     let Causes { validators: slashed, evidence } = read_file(&data.path(names::BRAKE))?;
-    let Acknowledged { validators: acknowledged, evidence_until_slot } =
+    let Acknowledged { validators: acknowledged, evidence_until_slot, bars_released_in } =
         read_file(&data.path(names::BRAKE_ACKNOWLEDGED))?;
-    Ok(BrakeRecord { slashed, acknowledged, evidence, acknowledged_until: evidence_until_slot })
+    Ok(BrakeRecord {
+        slashed,
+        acknowledged,
+        evidence,
+        acknowledged_until: evidence_until_slot,
+        bars_released_in,
+    })
 }
 
 fn read_file<T: Default + DeserializeOwned>(path: &Path) -> Result<T, Error> {

@@ -33,8 +33,8 @@ use declaration::Declaration;
 pub use markers::{
     are_keys_split, awaits_doppelganger_check, barred_validators, begin_doppelganger_check,
     begin_doppelganger_check_at_import, declare_after_charon, is_checking_any, needs_doppelganger_check,
-    remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx, unchecked_validators,
-    write_unchecked_validators,
+    release_barred_validators, remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx,
+    unchecked_validators, write_unchecked_validators,
 };
 pub(crate) use markers::{update_unchecked, write_doppelganger_marker};
 

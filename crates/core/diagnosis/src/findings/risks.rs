@@ -36,8 +36,8 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
         Risk::OtherClient => with(
             "Another validator client is attesting with the full validator keys",
             "This node will not sign for those validators, because that would get them slashed.",
-            "If the validators were handed over, run `phalanx suggest remove-validators`. Otherwise stop that client permanently, and \
-             delete the keys from it.",
+            "If the validators were handed over, run `phalanx suggest remove-validators`. Otherwise stop that client permanently, \
+             delete the keys from it, and run `phalanx slashing resume --second-signer`.",
         ),
         Risk::SecondSigner => {
             let finding = with(

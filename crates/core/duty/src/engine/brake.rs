@@ -50,7 +50,11 @@ impl Engine {
         }
     }
 
-    pub(super) fn handle_stored_brake(&mut self, stored: BrakeRecord, out: &mut Vec<Output>) {
+    pub(super) fn handle_stored_brake(&mut self, mut stored: BrakeRecord, out: &mut Vec<Output>) {
+        if let Some(released_in) = stored.bars_released_in.take() {
+            self.release_bars(released_in, out);
+        }
+
         let has_changed = self.brake.remember(stored);
         if has_changed {
             self.store_and_report_brake(out);

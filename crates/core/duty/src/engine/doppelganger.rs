@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cluster::GroupKey;
-use eth::Epoch;
+use eth::{Epoch, Slot};
 use qbft::PeerIndex;
 use slashing::Rejection;
 
@@ -35,7 +35,7 @@ impl Engine {
         active.len() > 0 && (holds_all || active.all(|key| check.holds(key)))
     }
 
-    /// Returns the unchecked validators that seem to have been handed over.
+    /// Returns the unchecked validators that another client has used.
     pub fn barred(&self) -> BTreeSet<GroupKey> {
         self.doppelganger.iter().flat_map(DoppelgangerCheck::barred).collect()
     }
@@ -121,6 +121,28 @@ impl Engine {
         });
         if !validators.is_empty() {
             out.push(Output::Event(EngineEvent::DoppelgangerFound { epoch, validators, epochs }));
+        }
+    }
+
+    /// Acts on a verified attestation of a validator that has not passed the check.
+    pub(super) fn bar_suspects(&mut self, key: &GroupKey, attested_in: Slot, out: &mut Vec<Output>) {
+        let (epoch, now) = (self.window.spec().epoch_of(attested_in), self.slot_at(self.now));
+        if let Some(check) = &mut self.doppelganger
+            && check.bar_suspects(key, epoch, now)
+        {
+            out.push(Output::StoreUnchecked(check.unchecked().collect()));
+        }
+    }
+
+    pub(super) fn release_bars(&mut self, released_in: Slot, out: &mut Vec<Output>) {
+        // A release that a wrong clock has dated ahead must not lift later bars.
+        let is_past = released_in.0 <= self.slot_at(self.now).0.saturating_add(1);
+        let now = self.current_epoch();
+        if let Some(check) = self.doppelganger.as_mut().filter(|_| is_past)
+            && check.release(released_in, now)
+            && !check.is_restored()
+        {
+            out.push(Output::StoreUnchecked(check.unchecked().collect()));
         }
     }
 

@@ -1,4 +1,4 @@
-//! Compares the messages on chain with the cluster's own, to find evidence of a second signer for the brake.
+//! Compares the messages on chain with the cluster's own, to find evidence of a second signer for the brake or for a bar.
 //!
 //! An attestation names its validators only by their positions in the committees, and a reorg can change those. So nothing counts as
 //! evidence until its signature has been verified.
@@ -52,10 +52,11 @@ impl Engine {
         };
 
         let Some((key, evidence)) = suspicion else { return };
-        if self.brake.needs(&evidence)
+        if (self.brake.needs(&evidence) || self.check_holding(&key).is_some())
             && self.verifying.len() < MOST_VERIFICATIONS
-            && self.verifying.insert(evidence)
+            && !self.verifying.contains_key(&evidence)
         {
+            self.verifying.insert(evidence, self.check_holding(&key).map(|_| key));
             out.push(Output::VerifySighting { sighting, key, evidence });
         }
     }
@@ -71,12 +72,19 @@ impl Engine {
         }
 
         let mut suspicions = Vec::new();
+        let mut doppelganger = None;
         for &validator in validators {
             let Some(key) = self.schedule.key_of(validator) else { continue };
 
             // The previous client may attest until its validator has passed the doppelganger check.
             if let Some(check) = self.doppelganger.as_mut().filter(|check| check.holds(&key)) {
                 check.note_on_chain(key, epoch);
+                if check.would_bar(&key, epoch) {
+                    doppelganger.get_or_insert((
+                        key,
+                        Evidence { slot, validator, kind: EvidenceKind::ForeignAttestation },
+                    ));
+                }
                 continue;
             }
             if let Some(gap) = &mut self.gap {
@@ -87,7 +95,7 @@ impl Engine {
         }
 
         suspicions.retain(|(_, evidence)| self.can_vouch_for(evidence));
-        suspicions.into_iter().min_by_key(|(_, evidence)| *evidence)
+        suspicions.into_iter().min_by_key(|(_, evidence)| *evidence).or(doppelganger)
     }
 
     /// Whether this node can be sure of its own part in the evidence. To claim that it has not signed an attestation, it must still be
@@ -104,7 +112,11 @@ impl Engine {
         is_valid: bool,
         out: &mut Vec<Output>,
     ) {
-        if self.verifying.remove(&evidence) && is_valid && self.can_vouch_for(&evidence) {
+        let Some(unchecked) = self.verifying.remove(&evidence).filter(|_| is_valid) else { return };
+
+        if let Some(key) = unchecked {
+            self.bar_suspects(&key, evidence.slot, out);
+        } else if self.can_vouch_for(&evidence) {
             out.push(Output::Event(EngineEvent::EvidenceFound(evidence)));
             self.handle_own_evidence(evidence, out);
         }

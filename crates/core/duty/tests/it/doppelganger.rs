@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use duty::{
-    Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, IncludedAttestation, Input, Liveness, Marker,
-    OpenDuty, Output, PartialSet, Reason, SearchResult, StartState,
+    BrakeRecord, Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, IncludedAttestation, Input, Liveness,
+    Marker, OpenDuty, Output, PartialSet, Reason, SearchResult, StartState,
 };
 use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
@@ -44,7 +44,7 @@ fn rejections(node: &mut Node, slot: u64) -> BTreeSet<&'static str> {
 }
 
 /// Completes the block search once the epoch is over, with an attestation from each of `on_chain`.
-fn search(node: &mut Node, epoch: u64, on_chain: &[u8]) {
+fn search(node: &mut Node, epoch: u64, on_chain: &[u8]) -> Outputs {
     let head_slot = Slot(8 * epoch + 8);
     node.at(head_slot.0, 6_000);
     node.resolve(epoch + 1);
@@ -57,7 +57,7 @@ fn search(node: &mut Node, epoch: u64, on_chain: &[u8]) {
         head: Root::ZERO,
         head_slot,
         attestations,
-    })));
+    })))
 }
 
 fn assess(node: &mut Node, epoch: u64, liveness: Option<Liveness>) -> Outputs {
@@ -150,6 +150,51 @@ fn an_attestation_in_a_block_counts_although_the_liveness_api_shows_nothing() {
     let found = EngineEvent::DoppelgangerFound { epoch: Epoch(3), validators: [key(5)].into(), epochs: 2 };
     assert!(assessed.has(&found), "{assessed:?}");
     assert_eq!(stored_unchecked(&assessed), Some(&[key(5)].into()));
+}
+
+/// Finds attestations of these validators in the epoch, and completes their verification. Returns what that has caused.
+fn verify_on_chain(node: &mut Node, epoch: u64, on_chain: &[u8], is_valid: bool) -> Outputs {
+    let evidence = search(node, epoch, on_chain).0.into_iter().find_map(|output| match output {
+        Output::VerifySighting { evidence, .. } => Some(evidence),
+        _ => None,
+    });
+    let verified = node.step(Input::SightingVerified { evidence: evidence.expect("requested"), is_valid });
+    assess(node, epoch, Some(Liveness::default()));
+    verified
+}
+
+fn release_in(node: &mut Node, slot: u64) -> Outputs {
+    node.step(Input::Brake(BrakeRecord { bars_released_in: Some(Slot(slot)), ..BrakeRecord::default() }))
+}
+
+#[test]
+fn a_verified_attestation_bars_its_validators_until_a_release_and_two_quiet_epochs() {
+    let mut node = checking();
+    assert!(stored_unchecked(&verify_on_chain(&mut node, 2, &[6, 7], true)).is_some());
+    (3..7).for_each(|epoch| _ = report(&mut node, epoch, Some(false)));
+    assert_eq!(node.engine.barred(), [key(6), key(7)].into());
+
+    let acknowledged = BrakeRecord { acknowledged_until: Some(Slot(57)), ..BrakeRecord::default() };
+    node.step(Input::Brake(acknowledged));
+    for slot in [20, 1_000] {
+        release_in(&mut node, slot);
+        assert_eq!(node.engine.barred().len(), 2, "{slot}");
+    }
+
+    assert_eq!(stored_unchecked(&release_in(&mut node, 57)), Some(&[key(6), key(7)].into()));
+    let ends = [7, 8, 9].map(|epoch| deletes_marker(&report(&mut node, epoch, Some(false))));
+    assert_eq!(ends, [false, false, true]);
+}
+
+#[test]
+fn an_attestation_that_is_false_or_from_before_the_check_bars_nothing() {
+    let mut node = checking();
+    let is_verification = |output: &Output| matches!(output, Output::VerifySighting { .. });
+    assert!(!search(&mut node, 1, &[6]).0.iter().any(is_verification));
+
+    verify_on_chain(&mut node, 2, &[6], false);
+    report(&mut node, 3, Some(false));
+    assert!(deletes_marker(&report(&mut node, 4, Some(false))));
 }
 
 #[test]

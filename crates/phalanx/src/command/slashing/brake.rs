@@ -1,5 +1,5 @@
 //! `phalanx slashing resume --slashed` and `--second-signer`: release the brake, which stops signing for all validators when one is slashed
-//! or has a second signer.
+//! or has a second signer. The latter also releases the validators that the doppelganger check has barred.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -8,8 +8,10 @@ use anyhow::bail;
 use cluster::words::count;
 use error_help::Explanation;
 use eth::{Slot, ValidatorIndex};
+use slashing::BrakeRecord;
 use store::chain_file::ChainFile;
 use store::clock::Clock;
+use store::ledger_setup;
 
 use crate::arguments::values::IndexOrAll;
 use crate::arguments::{NodeFiles, SlashingResume};
@@ -21,6 +23,10 @@ const NAMED: usize = 10;
 pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     let data = arguments.node.data();
     let mut record = store::brake::read(&data)?;
+    if arguments.second_signer && release_barred(arguments, &mut record)? && !record.is_engaged() {
+        return Ok(ExitCode::SUCCESS);
+    }
+
     let open: BTreeSet<ValidatorIndex> = record.open().collect();
     if record.slashed.is_empty() && record.evidence.is_empty() {
         bail!(
@@ -29,6 +35,7 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
                 data.path(store::names::BRAKE).display()
             ))
             .help("If `phalanx status` shows the brake as engaged, the node cannot write that file: check its log")
+            .help("If the doppelganger check is running, it needs no release, and ends after two quiet epochs")
         );
     }
     let evidence = record.open_evidence().last();
@@ -87,6 +94,34 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Returns false if no validator is barred.
+fn release_barred(arguments: &SlashingResume, record: &mut BrakeRecord) -> anyhow::Result<bool> {
+    let data = arguments.node.data();
+    let barred = ledger_setup::barred_validators(&data);
+    if barred.is_empty() {
+        return Ok(false);
+    }
+
+    let validators = count(barred.len(), "validator");
+    if !arguments.yes {
+        eprintln!(
+            "Another client has attested for {validators}: {}. If it ever runs again, for example because a validator was handed over, \
+             THE VALIDATORS CAN BE SLASHED.",
+            list(&barred)
+        );
+        terminal::confirm("Have you permanently stopped that client?", "stopped")?;
+    }
+
+    // A running node reads the first file, and a starting one the second.
+    record.bars_released_in = current_slot(&arguments.node);
+    store::brake::write_acknowledged(&data, record)?;
+    ledger_setup::release_barred_validators(&data)?;
+    terminal::say(&format!(
+        "Released {validators} on this node. Signing starts after a new doppelganger check, once enough operators have done the same."
+    ))?;
+    Ok(true)
+}
+
 /// `None` if the node has not stored the chain's constants.
 fn current_slot(node: &NodeFiles) -> Option<Slot> {
     let network = node.lock().ok()?.definition.fork_version;
@@ -94,7 +129,7 @@ fn current_slot(node: &NodeFiles) -> Option<Slot> {
     Some(spec.slot_at_ns(Clock::new(spec.genesis.genesis_time).now().0))
 }
 
-fn list(validators: &BTreeSet<ValidatorIndex>) -> String {
+fn list(validators: &BTreeSet<impl ToString>) -> String {
     let named: Vec<String> = validators.iter().take(NAMED).map(ToString::to_string).collect();
     match validators.len().saturating_sub(NAMED) {
         0 => named.join(", "),

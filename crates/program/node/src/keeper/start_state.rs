@@ -69,13 +69,13 @@ pub(super) fn decide(
     })
 }
 
-/// Tells the operator what to do about validators that attested elsewhere while the restored cluster was silent.
+/// Tells the operator what to do about validators that attested elsewhere during the doppelganger check.
 pub(crate) fn log_barred(barred: &BTreeSet<GroupKey>) {
     for validator in barred {
         tracing::error!(
-            topic = "backup", %validator,
-            help = "if it was handed over, remove it again with `phalanx suggest remove-validators`. See docs/operate/remove-validators.md",
-            "Not signing for a validator that was attesting elsewhere after the restore"
+            topic = "ledger", %validator,
+            help = "if it was handed over, remove it with `phalanx suggest remove-validators`. Otherwise stop the other client permanently, and run `phalanx slashing resume --second-signer`",
+            "Not signing for a validator that was attesting elsewhere"
         );
     }
 }

@@ -138,12 +138,15 @@ impl Runtime {
         }
     }
 
-    fn store_unchecked(&self, validators: &BTreeSet<GroupKey>) {
-        let barred = &self.parts.engine.barred();
-
+    fn store_unchecked(&mut self, validators: &BTreeSet<GroupKey>) {
         // From here on, the check is only about other clients.
-        if self.parts.status.update(|state| std::mem::take(&mut state.is_restored)) {
-            crate::keeper::start_state::log_barred(barred);
+        self.parts.status.update(|state| state.is_restored = false);
+
+        let known = std::mem::replace(&mut self.barred, self.parts.engine.barred());
+        let barred = &self.barred;
+        crate::keeper::start_state::log_barred(&(barred - &known));
+        if barred.is_empty() && !known.is_empty() {
+            self.parts.status.note_risk(diagnosis::risk::Risk::OtherClient, false);
         }
 
         match ledger_setup::write_unchecked_validators(&self.parts.data, validators, barred) {

@@ -168,12 +168,21 @@ pub fn is_checking_any(data: &DataDirectory, validators: &BTreeSet<GroupKey>) ->
         }
 }
 
-/// Returns the unchecked validators that seem to have been handed over, and so never pass for being quiet.
+/// Returns the unchecked validators that another client has used, and that never pass for being quiet.
 pub fn barred_validators(data: &DataDirectory) -> BTreeSet<GroupKey> {
     match read_watched(data) {
         Some(Watched::WithBarred { barred, .. }) => barred,
         _ => BTreeSet::new(),
     }
+}
+
+/// Removes the bars from the marker, for the node's next start. The validators stay under the check.
+///
+/// # Errors
+/// The marker cannot be written.
+pub fn release_barred_validators(data: &DataDirectory) -> Result<(), Error> {
+    let Some(Watched::WithBarred { unchecked, .. }) = read_watched(data) else { return Ok(()) };
+    Watched::WithBarred { unchecked, barred: BTreeSet::new() }.write(data)
 }
 
 /// Puts validators with imported keys under the doppelganger check, and takes those out of it that have left the cluster. A marker that
