@@ -5,6 +5,8 @@
 //!
 //! A validator also passes when f + 1 peers sign for it, where f is the number of faulty nodes tolerated. One of them is honest, so it has
 //! passed or disabled its own check. The cluster's own attestations then appear on chain, so this node would otherwise wait forever.
+//! A validator that this node has seen waiting for its activation needs a threshold of peers, because an operator may have joined
+//! meanwhile, and a joining node runs no check.
 //!
 //! A validator whose attestation is verified during the check is *barred*. It never passes for being quiet, because its other client may
 //! just have an outage. The operator releases it after stopping that client.
@@ -80,6 +82,8 @@ struct Unchecked {
     is_suspect: bool,
     /// Whether the validator was still awaiting activation at the last assessment.
     is_inactive: bool,
+    /// Whether a peer may sign for it without having checked it: it has been without duties since the start, or was barred.
+    needs_threshold: bool,
     is_barred: bool,
     signing_peers: BTreeSet<PeerIndex>,
 }
@@ -247,7 +251,7 @@ impl DoppelgangerCheck {
         for validator in self.unchecked.values_mut() {
             validator.is_suspect = false;
             if validator.is_barred {
-                *validator = Unchecked::since(self.bars_from);
+                *validator = Unchecked { needs_threshold: true, ..Unchecked::since(self.bars_from) };
             }
         }
         true
@@ -308,6 +312,13 @@ impl DoppelgangerCheck {
     /// Whether the liveness of this epoch has been requested and not reported yet.
     pub(crate) fn awaits(&self, epoch: Epoch) -> bool {
         self.requested.is_some() && epoch == self.next
+    }
+
+    /// Records which validators have attester duties in some epoch.
+    pub(crate) fn note_attesters(&mut self, attesters: &BTreeSet<&GroupKey>) {
+        for (key, validator) in &mut self.unchecked {
+            validator.needs_threshold |= !self.trusts_inactive && !attesters.contains(key);
+        }
     }
 
     /// Records that a block includes this validator's attestation for `epoch`.
@@ -406,12 +417,12 @@ impl DoppelgangerCheck {
     }
 
     /// Records that `peer` has sent a partial signature that a node in its own check would have held back. The validator passes once more
-    /// than `faults` peers have done so. A barred one needs `threshold` peers, which can sign without this node.
+    /// than `faults` peers have done so. One that is barred or was queued needs `threshold` peers, which can sign without this node.
     pub fn note_signing_peer(&mut self, peer: PeerIndex, key: &GroupKey, faults: usize, threshold: usize) {
         let Some(validator) = self.unchecked.get_mut(key) else { return };
         validator.signing_peers.insert(peer);
 
-        let needed = if validator.is_barred { threshold } else { faults + 1 };
+        let needed = if validator.is_barred || validator.needs_threshold { threshold } else { faults + 1 };
         if validator.signing_peers.len() >= needed {
             self.unchecked.remove(key);
             self.has_signing_peers = true;

@@ -34,6 +34,9 @@ impl Engine {
         duties.validators.retain(|_, key| self.config.validators.contains_key(key));
         self.schedule.resolve(&self.window, self.now, duties);
         self.search.hurry(self.slot_at(self.now));
+        if let Some((check, attesters)) = self.doppelganger.as_mut().zip(self.schedule.attesters_in(epoch)) {
+            check.note_attesters(&attesters.collect());
+        }
         if self.beacon.local.are_all_unhealthy() {
             self.schedule.note_unhealthy_source(&self.window, epoch, self.beacon.local.stated_head_slot());
         }

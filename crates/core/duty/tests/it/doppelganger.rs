@@ -301,6 +301,18 @@ fn a_validator_passes_when_more_peers_sign_for_it_than_may_be_byzantine() {
     assert_eq!(attests(&mut node, 2, 11, true).permits().len(), 1);
 }
 
+#[test]
+fn a_validator_that_was_queued_needs_a_threshold_of_peers_because_joiners_do_not_check_it() {
+    let mut node = checking();
+    let mut duties = node.chain.duties(Epoch(1));
+    duties.attesters.clear();
+    node.step(Input::Resolved(duties));
+
+    node.at(17, 4_000);
+    let have_passed = [1, 2, 3].map(|peer| stored_unchecked(&attests(&mut node, peer, 17, true)).is_some());
+    assert_eq!(have_passed, [false, false, true]);
+}
+
 /// The node needs the decision to distinguish the cluster's block from one signed by the other client.
 #[test]
 fn a_block_that_is_not_signed_stays_open_with_its_decision() {
