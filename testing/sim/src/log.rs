@@ -119,6 +119,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::BlocksSearched(result) => {
             ("searched", None, result.as_ref().map_or(u64::MAX, |result| result.attestations.len() as u64))
         }
+        Input::Balances(balances) => ("balances", None, balances.values().sum()),
         Input::Sighted(_) => ("sighted", None, 0),
         Input::SightingVerified { is_valid, .. } => ("sighting verified", None, u64::from(*is_valid)),
         Input::Priorities { value, .. } => ("priorities", None, first(&value.hash.0)),

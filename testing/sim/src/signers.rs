@@ -202,7 +202,7 @@ impl Finished {
             .any(|(at, action)| *at <= slot.0 && matches!(action, Action::Fault(_, Fault::Restore)));
 
         (0..self.world.settings.nodes).find_map(|node| match self.world.gap_wait_in(node, slot)? {
-            duty::GapWait::Unsearched { .. } => {
+            duty::GapWait::Unsearched => {
                 is_recent(BlockReading::Refused, 0, node).then_some(Difference::Unsearched)
             }
             _ if is_recent(BlockReading::WrongCommittees, 2, node)

@@ -133,9 +133,9 @@ pub fn gap(wait: GapWait) -> Advice {
                 "make sure that no other client or copy of this cluster is running. Unless they attest again, signing starts in epoch {until}"
             ),
         ),
-        GapWait::Unsearched { until } => Advice::new(
+        GapWait::Unsearched => Advice::new(
             "this node has not attested for two epochs, and no beacon node has served the latest blocks to rule out a second signer",
-            format!("run `phalanx check`. Signing starts in epoch {until} at the latest"),
+            "run `phalanx check`. Without the blocks, signing starts once the validators have lost ETH in two more epochs",
         ),
     }
 }

@@ -324,6 +324,7 @@ impl Engine {
             Input::Fetched { duty, value, info } => self.handle_fetched_value(duty, value, info, out),
             Input::Liveness { epoch, liveness } => self.handle_liveness(epoch, liveness, out),
             Input::BlocksSearched(result) => self.handle_search_result(result, out),
+            Input::Balances(balances) => self.note_balances(balances),
             Input::Sighted(sighting) => self.handle_sighting(sighting, out),
             Input::SightingVerified { evidence, is_valid } => {
                 self.handle_verified_sighting(evidence, is_valid, out)

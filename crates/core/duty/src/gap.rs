@@ -10,11 +10,12 @@ use eth::Epoch;
 use qbft::PeerIndex;
 
 use crate::Reason;
+use crate::balances::{BalanceHistory, Balances};
 
 /// A signer that attested in an epoch may sign for so many more epochs without a check. So whoever finds its attestation waits that long.
 const GRACE_EPOCHS: u64 = 2;
 
-/// For how many epochs duties wait for a block search that gives no result.
+/// For how many epochs duties wait for a new block, if the search only finds an old head. The chain may be waiting for these validators.
 const SEARCH_TIMEOUT_EPOCHS: u64 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,14 +27,14 @@ pub enum GapWait {
         until: Epoch,
     },
     /// No beacon node has served the recent blocks.
-    Unsearched { until: Epoch },
+    Unsearched,
 }
 
 impl GapWait {
     pub(crate) fn reason(self) -> Reason {
         match self {
             GapWait::Attested { .. } => Reason::AttestedElsewhere,
-            GapWait::Unsearched { .. } => Reason::BlocksUnsearched,
+            GapWait::Unsearched => Reason::BlocksUnsearched,
         }
     }
 }
@@ -48,6 +49,9 @@ pub(crate) struct GapCheck {
     last_on_chain: Option<Epoch>,
     /// The first and the last epoch of the current run of duties that have waited for the block search.
     unsearched: Option<(Epoch, Epoch)>,
+    /// Whether the latest search has found a head, however old.
+    is_search_served: bool,
+    balances: BalanceHistory,
 }
 
 impl GapCheck {
@@ -58,6 +62,8 @@ impl GapCheck {
             signing_peers: BTreeMap::new(),
             last_on_chain: None,
             unsearched: None,
+            is_search_served: false,
+            balances: BalanceHistory::default(),
         }
     }
 
@@ -85,8 +91,15 @@ impl GapCheck {
         self.unsearched = Some((self.unsearched_since(now), now));
     }
 
-    pub(crate) fn note_searched(&mut self) {
-        self.unsearched = None;
+    pub(crate) fn note_search(&mut self, is_served: bool, is_current: bool) {
+        self.is_search_served = is_served;
+        if is_current || !is_served {
+            self.unsearched = None;
+        }
+    }
+
+    pub(crate) fn note_balances(&mut self, now: Epoch, balances: Balances) {
+        self.balances.note(now, balances);
     }
 
     /// Whether signing depends on the chain: the node has a gap, and too few peers are signing.
@@ -110,8 +123,11 @@ impl GapCheck {
             return Some(GapWait::Attested { epoch, until: end_of_grace(epoch) });
         }
 
-        let until = Epoch(self.unsearched_since(now).0.saturating_add(SEARCH_TIMEOUT_EPOCHS));
-        (!is_searched && now < until).then_some(GapWait::Unsearched { until })
+        let is_quiet = match self.is_search_served {
+            true => now.0 >= self.unsearched_since(now).0.saturating_add(SEARCH_TIMEOUT_EPOCHS),
+            false => self.balances.shows_no_signer(now),
+        };
+        (!is_searched && !is_quiet).then_some(GapWait::Unsearched)
     }
 
     fn unsearched_since(&self, now: Epoch) -> Epoch {

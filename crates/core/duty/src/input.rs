@@ -129,6 +129,8 @@ pub enum Input {
     },
     /// The response to [`crate::Output::SearchBlocks`]. `None` if no beacon node could complete the search.
     BlocksSearched(Option<SearchResult>),
+    /// The balances at the head of a synced beacon node. Pass them in whenever such a beacon node refuses the block search.
+    Balances(crate::Balances),
     /// The caller has come across a message on chain, while checking the inclusion of the cluster's own.
     Sighted(Sighting),
     SightingVerified {

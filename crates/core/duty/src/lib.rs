@@ -46,6 +46,7 @@
 #![forbid(unsafe_code)]
 
 mod agreement;
+mod balances;
 pub mod beacon_nodes;
 mod brake;
 mod builder_setting;
@@ -89,6 +90,7 @@ pub mod waits;
 mod window;
 
 pub use agreement::{ConsensusRules, MOST_NAMED_BYTES, Protocol};
+pub use balances::Balances;
 pub use brake::{EvidenceReport, MOST_REPORTED_EVIDENCE, MOST_REPORTED_SLASHINGS};
 pub use builder_setting::{BuilderSetting, BuilderStance};
 pub use client::{ClientQuery, ClientResponse, Submission};

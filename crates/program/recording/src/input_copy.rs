@@ -65,6 +65,7 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
             (liveness.live.len() + liveness.inactive.len()) * size_of::<GroupKey>()
         }
         Input::BlocksSearched(Some(result)) => items(result.attestations.len()),
+        Input::Balances(balances) => balances.len() * size_of::<(GroupKey, u64)>(),
         Input::Resolved(duties) => duties.validators.len() * ITEM_BYTES / 2,
         Input::WatermarkReply { reply, .. } => {
             reply.seen.as_ref().map_or(0, |seen| seen.len() * size_of::<(GroupKey, Watermark)>())

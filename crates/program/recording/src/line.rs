@@ -57,6 +57,7 @@ impl Line {
                 Line::Liveness { epoch: *epoch, live, inactive: inactive.unwrap_or_default() }
             }
             Input::BlocksSearched(result) => Line::BlocksSearched(result.clone().map(Into::into)),
+            Input::Balances(balances) => Line::Balances(balances.clone().into_iter().collect()),
             Input::Sighted(Sighting::Attestation(found)) => Line::AttestationSighted(found.clone().into()),
             &Input::Sighted(Sighting::Block { slot, root }) => Line::BlockSighted(slot, root),
             &Input::SightingVerified { evidence, is_valid } => Line::SightingVerified(evidence, is_valid),
@@ -193,6 +194,7 @@ impl Line {
                 Input::Liveness { epoch, liveness: live.map(|live| Liveness { live, inactive }) }
             }
             Line::BlocksSearched(result) => Input::BlocksSearched(result.map(Into::into)),
+            Line::Balances(balances) => Input::Balances(balances.into_iter().collect()),
             Line::AttestationSighted(found) => Input::Sighted(Sighting::Attestation(found.into())),
             Line::BlockSighted(slot, root) => Input::Sighted(Sighting::Block { slot, root }),
             Line::SightingVerified(evidence, is_valid) => Input::SightingVerified { evidence, is_valid },

@@ -320,6 +320,7 @@ fn shown(input: &Input) -> String {
                 result.head_slot
             )
         }
+        Input::Balances(balances) => format!("fetched the balances of {} validators", balances.len()),
         Input::BlocksSearched(None) => "failed to search recent blocks".to_owned(),
         Input::Sighted(Sighting::Attestation(found)) => {
             format!(

@@ -254,6 +254,7 @@ pub(crate) enum Line {
         inactive: BTreeSet<GroupKey>,
     },
     BlocksSearched(Option<Searched>),
+    Balances(Vec<(GroupKey, u64)>),
     AttestationSighted(Included),
     BlockSighted(Slot, Root),
     SightingVerified(Evidence, bool),

@@ -55,7 +55,7 @@ kinds! {
         Input::Liveness { liveness: Some(_), .. } => Liveness,
         Input::Liveness { liveness: None, .. } => LivenessUnknown,
         Input::BlocksSearched(Some(_)) => BlocksSearched,
-        Input::BlocksSearched(None) => SearchFailed,
+        Input::BlocksSearched(None) | Input::Balances(_) => SearchFailed,
         Input::Sighted(_) => Sighted,
         Input::SightingVerified { .. } => SightingVerified,
         Input::Priorities { .. } => Priorities,

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use duty::{
-    BlockSearch, Evidence, EvidenceKind, IncludedAttestation, Input, PeerMessage, Publication, SearchResult,
-    Sighting,
+    Balances, BlockSearch, Evidence, EvidenceKind, IncludedAttestation, Input, PeerMessage, Publication,
+    SearchResult, Sighting,
 };
 use eth::{AttestationData, Epoch, Root, Slot, ValidatorIndex};
 
@@ -200,7 +200,27 @@ impl World {
             });
             SearchResult { since, head: block_root(head_slot, 0), head_slot, attestations }
         });
+
+        let beacon = self.nodes[node].best_beacon();
+        if result.is_none() && self.nodes[node].has_beacon() && !beacon.is_syncing {
+            let balances = self.balances_at(self.chain.tip(self.slot(), beacon).0);
+            self.input_in(node, self.nodes[node].response_ms(), Input::Balances(balances));
+        }
         self.input_in(node, self.nodes[node].response_ms() + BUSY_MS, Input::BlocksSearched(result));
+    }
+
+    /// Each epoch pays 1 Gwei for an attestation or costs 1 Gwei without one, at the end of the following epoch.
+    fn balances_at(&self, head: Slot) -> Balances {
+        let paid_epochs = self.spec.epoch_of(head).0.saturating_sub(1);
+        let paid =
+            self.on_chain.attestations.range(..(self.spec.first_slot(Epoch(paid_epochs)), ValidatorIndex(0)));
+        let balance = |validator| {
+            let attested = paid.clone().filter(|((_, attester), _)| *attester == validator).count() as u64;
+            32_000_000_000 + 2 * attested - paid_epochs
+        };
+
+        let active = self.chain.duties(self.spec.epoch_of(head)).attesters.into_iter();
+        active.map(|duty| (GroupKey(duty.pubkey), balance(duty.validator_index))).collect()
     }
 
     pub(super) fn verify_sighting(

@@ -148,7 +148,7 @@ pub(super) fn block_search(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     let is_in_check = matches!(facts.wait, Some(Wait::OtherClient | Wait::RestoredShares))
         || matches!(facts.blocker, Some(Blocker::RestoredShares(_)));
     let (level, consequence) = if !is_in_check {
-        (Level::Poor, "After an outage, this node waits two epochs and then signs without ruling one out.")
+        (Level::Poor, "After an outage, this node waits at least two more epochs before it signs.")
     } else if nodes.able >= facts.needed {
         (Level::Poor, "This node will not sign until it has seen its peers attest.")
     } else {

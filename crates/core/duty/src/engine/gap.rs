@@ -8,8 +8,8 @@ use super::{Engine, Job, MAX_JOBS};
 use crate::gap::GapCheck;
 use crate::window::Window;
 use crate::{
-    Config, Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, GapWait, Output, Partial, SearchResult,
-    Sighting, StartState, Verify,
+    Balances, Config, Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, GapWait, Output, Partial,
+    SearchResult, Sighting, StartState, Verify,
 };
 
 /// Creates the gap check of a node that starts at `now`, unless it is disabled.
@@ -35,7 +35,7 @@ impl Engine {
             return None;
         };
 
-        if matches!(wait, GapWait::Unsearched { .. }) {
+        if wait == GapWait::Unsearched {
             gap.note_unsearched(epoch);
         }
         if self.own_messages.note_withheld(duty) {
@@ -100,13 +100,19 @@ impl Engine {
         let is_own_slot = |slot| self.schedule.proposer(&self.window, slot).is_some();
         self.search.finish(result.as_ref(), is_own_slot, self.window.spec());
 
-        if self.search.is_current(self.slot_at(self.now))
-            && let Some(gap) = &mut self.gap
-        {
-            gap.note_searched();
+        let is_current = self.search.is_current(self.slot_at(self.now));
+        if let Some(gap) = &mut self.gap {
+            gap.note_search(result.is_some(), is_current);
         }
         for attestation in result.into_iter().flat_map(|result| result.attestations) {
             self.handle_sighting(Sighting::Attestation(attestation), out);
+        }
+    }
+
+    pub(super) fn note_balances(&mut self, balances: Balances) {
+        let epoch = self.current_epoch();
+        if let Some(gap) = &mut self.gap {
+            gap.note_balances(epoch, balances);
         }
     }
 

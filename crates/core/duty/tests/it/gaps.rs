@@ -7,7 +7,7 @@ use duty::{
 use eth::{Epoch, Root, Slot};
 use sim::world::beacon::value;
 use sim::world::chain::{FEE_RECIPIENT, validator_index};
-use sim::world::fake::group_sign;
+use sim::world::fake::{group_sign, key};
 use sim::world::{attesting, proposing};
 
 use crate::doppelganger::attests;
@@ -108,15 +108,31 @@ fn more_peers_than_may_lie_end_the_wait_but_only_with_the_shares_of_this_lock() 
 }
 
 #[test]
-fn a_beacon_node_that_serves_no_blocks_or_only_old_ones_delays_signing_by_two_epochs() {
-    let responses: [fn(&Node) -> Input; 2] =
-        [|_| Input::BlocksSearched(None), |node| searched(node, 70, None)];
-    for response in responses {
+fn a_chain_without_new_blocks_delays_signing_by_two_epochs() {
+    let (mut node, _) = returning(None);
+    for (slot, is_due) in [(82, false), (95, false), (96, true)] {
+        follow(&mut node, slot, |node| searched(node, 70, None));
+        assert_eq!(is_permitted(&mut node, slot), is_due, "{slot}");
+    }
+}
+
+#[test]
+fn without_a_search_the_node_signs_only_after_all_balances_have_fallen_twice_in_a_row() {
+    // Validator 0 always loses ETH. These are the balances of validator 1.
+    for (case, balances, first_due) in [
+        ("idle", [9, 8, 7, 6, 5], Some(12)),
+        ("attesting", [5, 6, 7, 8, 9], None),
+        ("attesting, with a withdrawal", [8, 9, 2, 3, 4], None),
+        ("no rewards without finality", [5; 5], None),
+        ("topped up", [5, 4, 9, 8, 7], Some(14)),
+    ] {
         let (mut node, _) = returning(None);
-        for (slot, is_due) in [(82, false), (95, false), (96, true)] {
-            follow(&mut node, slot, response);
-            assert_eq!(is_permitted(&mut node, slot), is_due, "{slot}");
-        }
+        let due = (10..).zip(balances).find(|&(epoch, gwei)| {
+            follow(&mut node, 8 * epoch + 2, |_| Input::BlocksSearched(None));
+            node.step(Input::Balances([(key(0), 100 - epoch), (key(1), gwei)].into()));
+            is_permitted(&mut node, 8 * epoch + 2)
+        });
+        assert_eq!(due.map(|(epoch, _)| epoch), first_due, "{case}");
     }
 }
 
@@ -173,7 +189,7 @@ fn an_attestation_for_an_old_head_waits_for_the_next_block() {
 fn the_wait_for_the_search_does_not_run_out_during_an_outage() {
     let (mut node, _) = returning(None);
     for slot in [82, 130] {
-        follow(&mut node, slot, |_| Input::BlocksSearched(None));
+        follow(&mut node, slot, |node| searched(node, 70, None));
         assert!(!is_permitted(&mut node, slot), "{slot}");
     }
 }

@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use beacon::api::block::{Block, Committee};
 use beacon::client::Client;
+use cluster::GroupKey;
 use diagnosis::risk::Degradation;
-use duty::{BlockSearch, IncludedAttestation, Input, SearchResult};
+use duty::{Balances, BlockSearch, IncludedAttestation, Input, SearchResult};
 use eth::{Epoch, Slot, ValidatorIndex};
 
 use super::ChainClient;
@@ -17,6 +18,9 @@ use super::committee_positions::attestations_with_voters;
 
 /// After so many failed searches in a row, the operator is warned.
 const TOLERATED_FAILURES: u32 = 2;
+
+/// How many validators' balances stand in for a failed search.
+const SAMPLED_BALANCES: usize = 64;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SearchError {
@@ -41,12 +45,37 @@ pub(super) struct SearchState {
 impl ChainClient {
     pub(crate) async fn search_blocks(self, search: BlockSearch) -> Input {
         let result = self.search_synced_beacon_nodes(search).await;
+        if result.is_none()
+            && let Some(engine) = self.state.engine.get()
+            && let Some(balances) = self.sample_balances().await
+        {
+            // Sending fails only when the node stops.
+            let _ = engine.send(Input::Balances(balances)).await;
+        }
 
         let mut state = self.state.search.lock();
         if state.failures > 0 && !std::mem::replace(&mut state.is_retrying, true) {
             tokio::spawn(self.clone().retry_until_served());
         }
         Input::BlocksSearched(result)
+    }
+
+    /// Returns the balances of the first active validators, from the first synced beacon node that responds.
+    async fn sample_balances(&self) -> Option<Balances> {
+        let keys: Vec<_> = self.config.status.read(|state| {
+            let active = state.history.validators().iter().filter(|known| known.is_active);
+            active.map(|known| known.key).take(SAMPLED_BALANCES).collect()
+        });
+
+        for position in self.synced_since(self.current_slot()) {
+            if let Ok(validators) = self.config.client.at(position).validators_by_pubkey(&keys).await {
+                let active = validators.iter().filter(|validator| validator.status.is_active());
+                return Some(
+                    active.map(|validator| (GroupKey(validator.pubkey), validator.balance)).collect(),
+                );
+            }
+        }
+        None
     }
 
     /// Returns the first complete result. An unsynced beacon node has a finding of its own, so its absence does not count as a failure.

@@ -228,6 +228,7 @@ fn lines_with_a_source_a_clock_or_liveness_keep_their_names_and_meaning() {
         (r#"{"liveness":{"epoch":"3","live":null}}"#, "liveness: None"),
         (r#"{"liveness":{"epoch":"3","live":[],"inactive":["KEY"]}}"#, "inactive: {group key"),
         (r#"{"brake":{"slashed":[],"acknowledged":[],"bars_released_in":"9"}}"#, "in: Some(Slot(9))"),
+        (r#"{"balances":[["KEY",32]]}"#, "Balances({group key"),
         (r#"{"blocks_searched":null}"#, "BlocksSearched(None)"),
         (
             r#"{"blocks_searched":{"since":"8","head":ROOT,"head_slot":"12","attestations":[INCLUDED]}}"#,
