@@ -95,6 +95,7 @@ impl Facts {
                 .outages
                 .last_end()
                 .is_some_and(|end| seconds_between(end, now) < RECOVERY_S),
+            unchecked_attesters: observed.unchecked_attesters,
             may_peers_be_checking: (observed.is_checking_for_doppelgangers && !observed.is_restored)
                 || observed.check_passed_in.is_some_and(|passed| slot.0 <= passed.0 + spec.slots_per_epoch),
             readiness,

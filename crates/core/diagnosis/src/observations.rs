@@ -151,6 +151,7 @@ pub struct Observations {
     pub is_ledger_closed: bool,
     /// True while the node is still checking whether another client signs with its validators' keys.
     pub is_checking_for_doppelgangers: bool,
+    pub unchecked_attesters: usize,
     /// The latest slot in which a validator has passed that check.
     pub(crate) check_passed_in: Option<eth::Slot>,
     /// What has made this node stop signing for all validators (the slashing brake).

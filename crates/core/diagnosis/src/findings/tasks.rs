@@ -4,6 +4,7 @@ use cluster::utc_time;
 use cluster::words::count;
 
 use crate::facts::{BackupNeed, Facts};
+use crate::risk::Risk;
 use crate::status::{Change, ChangeKind, Finding, Level, Subject};
 use crate::step::Step;
 use crate::validator_status::Stage;
@@ -50,10 +51,23 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
             step,
         ));
     }
+    tasks.extend(doppelganger_check(facts));
     tasks.extend(facts.exposed_secrets.as_deref().and_then(super::of_exposed_secrets));
     tasks.extend(super::proposer_config::restart(facts));
     tasks.extend(ignored_settings(&facts.ignored_settings));
     tasks
+}
+
+/// A check that has found another client is a problem instead.
+fn doppelganger_check(facts: &Facts) -> Option<Finding> {
+    if facts.unchecked_attesters == 0 || facts.risks.contains(&Risk::OtherClient) {
+        return None;
+    }
+
+    let title = format!("Doppelganger check for {}", count(facts.unchecked_attesters, "validator"));
+    let consequence = "This node does not sign for them until their check has passed.";
+    let step = "Keep their previous validator client stopped. The check ends by itself.";
+    Some(Finding::new(Subject::DoppelgangerCheck, Level::Poor, &title, consequence, step))
 }
 
 fn ignored_settings(reasons: &[String]) -> Option<Finding> {

@@ -80,6 +80,8 @@ pub enum Subject {
     /// The node has to keep running, because a validator that has exited still serves in a sync committee and would be penalised for going
     /// offline.
     SyncCommittee,
+    /// The doppelganger check holds back some validators, while the node signs for the others.
+    DoppelgangerCheck,
     /// The node with this peer index is offline or unable to do its duties.
     Peer(usize),
     /// The node with this peer index is connected, but did not sign the latest attestations.
@@ -120,7 +122,7 @@ pub enum Subject {
 /// Returns a table of every kind of problem, each with the name that identifies it in JSON and alerts.
 ///
 /// Some variants need the index of a peer, beacon node or signer. `position` fills in that index, and does not affect the names.
-fn names(position: usize) -> [(Subject, &'static str); 68] {
+fn names(position: usize) -> [(Subject, &'static str); 69] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -154,6 +156,7 @@ fn names(position: usize) -> [(Subject, &'static str); 68] {
         (Subject::ClientRestart, "client_restart"),
         (Subject::Deposit, "deposit"),
         (Subject::SyncCommittee, "sync_committee"),
+        (Subject::DoppelgangerCheck, "doppelganger_check"),
         (Subject::Peer(position), "node"),
         (Subject::PeerSigning(position), "signing"),
         (Subject::BeaconNode(position), "beacon_node"),

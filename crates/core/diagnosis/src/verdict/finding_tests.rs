@@ -138,6 +138,13 @@ fn a_gas_limit_off_the_schedule_is_a_finding_of_its_own() {
 }
 
 #[test]
+fn validators_under_the_doppelganger_check_are_shown_but_are_no_problem() {
+    let verdict = diagnose(&Facts { unchecked_attesters: 2, ..healthy(4) });
+    let titles = Vec::from_iter(verdict.to_do().map(|finding| finding.title.as_str()));
+    assert_eq!((titles, verdict.level), (vec!["Doppelganger check for 2 validators"], Level::Good));
+}
+
+#[test]
 fn a_forgotten_fork_is_a_problem_of_a_node_that_goes_on_working() {
     let verdict = diagnose(&Facts {
         forks: ForkDates { missed: gloas().scheduled.pop(), ..ForkDates::default() },

@@ -35,6 +35,15 @@ impl Engine {
         active.len() > 0 && (holds_all || active.all(|key| check.holds(key)))
     }
 
+    /// Counts the active validators that the doppelganger check holds back while the node signs for others.
+    pub fn count_unchecked_attesters(&self) -> usize {
+        let Some(check) = self.doppelganger.as_ref().filter(|_| !self.is_checking_for_doppelgangers()) else {
+            return 0;
+        };
+        let active = self.schedule.attesters_in(self.current_epoch()).into_iter().flatten();
+        active.filter(|key| check.holds(key)).count()
+    }
+
     /// Returns the unchecked validators that another client has used.
     pub fn barred(&self) -> BTreeSet<GroupKey> {
         self.doppelganger.iter().flat_map(DoppelgangerCheck::barred).collect()

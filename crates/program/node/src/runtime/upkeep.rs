@@ -89,6 +89,11 @@ impl Runtime {
         let repaired_slot = self.parts.status.read(|state| state.attempts.repaired_slot());
         self.parts.host.set_repaired_slot(repaired_slot.map(|slot| slot.0));
 
+        let unchecked = self.parts.engine.count_unchecked_attesters();
+        if self.parts.status.read(|state| state.unchecked_attesters) != unchecked {
+            self.parts.status.update(|state| state.unchecked_attesters = unchecked);
+        }
+
         // A bar outlasts the other client's attestations.
         if !self.parts.engine.barred().is_empty() {
             self.parts.status.note_risk(Risk::OtherClient, true);

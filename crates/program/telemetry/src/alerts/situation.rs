@@ -371,6 +371,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             | Subject::Deposit
             | Subject::Settings
             | Subject::SyncCommittee
+            | Subject::DoppelgangerCheck
             | Subject::Unknown,
             _,
         ) => return None,
