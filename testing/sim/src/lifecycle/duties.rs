@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::waits::DoppelgangerCheck;
-use duty::{DutyKind, waits};
+use duty::{DutyKind, StartState, waits};
 use eth::{Epoch, Root};
 use qbft::{PeerIndex, Time};
 use reconfiguration::lifecycle::Operator;
@@ -182,8 +181,8 @@ impl World {
         process.was_barred.extend(check.barred());
         if self.flaw == Some(Flaw::ForgetsHandover) && check.barred().next().is_some() {
             let now = Time(self.spec.slot_start_ns(self.spec.first_slot(self.epoch)));
-            *check =
-                DoppelgangerCheck::begin(2, unchecked.clone(), now, &self.window).expect("not zero epochs");
+            let start = StartState { doppelganger_epochs: 2, ..StartState::default() };
+            *check = start.doppelganger_check(unchecked.clone(), now, &self.window).expect("not zero epochs");
         }
         if !*is_failing {
             disk.is_restored = false;
