@@ -7,7 +7,7 @@ use super::*;
 #[test]
 #[ignore = "waits for slots"]
 fn only_the_author_gets_exit_files_and_nothing_is_published_until_it_uses_one() {
-    let cluster = Cluster::with_slots_of(1_000);
+    let cluster = Cluster::with_slots_of(1_500);
     let _nodes: Vec<Running> = (0..3).map(|node| cluster.start(node)).collect();
     let directory = cluster.place.path().join("messages");
     let words = ["suggest", "exit-files", directory.to_str().expect("text"), "--yes", "--no-wait"];

@@ -11,7 +11,7 @@ use crate::program::{ADDRESS, run};
 #[test]
 #[ignore = "waits for slots"]
 fn an_imported_validator_attests_after_its_check_also_with_a_node_from_an_earlier_backup() {
-    let cluster = Cluster::with_slots_of(1_000);
+    let cluster = Cluster::with_slots_of(1_500);
     let [earlier, keys] = ["earlier", "keys"].map(|name| cluster.place.path().join(name));
     let [earlier_text, keys_text] = [&earlier, &keys].map(|path| path.display().to_string());
 

@@ -9,7 +9,7 @@ use crate::program;
 #[test]
 #[ignore = "waits for slots"]
 fn a_removed_validator_stays_removed_after_a_restore_and_its_slashing_stops_nobody() {
-    let cluster = Cluster::with_slots_of(1_000);
+    let cluster = Cluster::with_slots_of(1_500);
     let mut nodes: Vec<_> = (0..4).map(|node| cluster.start(node)).collect();
     cluster.agree(&[0, 1, 2], &["fee-recipient", OTHER_ADDRESS]);
     nodes.iter_mut().for_each(|node| drop(node.wait_for("Fee recipient and gas limit updated")));

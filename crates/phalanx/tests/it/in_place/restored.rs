@@ -26,7 +26,7 @@ impl Cluster {
 #[test]
 #[ignore = "waits for slots"]
 fn a_quiet_chain_releases_a_restored_node_only_when_its_operator_vouches_for_the_absent_one() {
-    let cluster = Cluster::with_slots_of(1_000);
+    let cluster = Cluster::with_slots_of(1_500);
     cluster.with_backup(2, "backup");
     cluster.lose_disk_and_restore(2);
     let mut nodes: Vec<_> = (0..3).map(|node| cluster.start(node)).collect();

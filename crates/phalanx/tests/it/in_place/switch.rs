@@ -42,7 +42,7 @@ fn keymanager() -> (String, Arc<Mutex<Vec<String>>>) {
 #[test]
 #[ignore = "waits for slots"]
 fn a_start_imports_what_the_keymanager_lacks_also_after_a_restore() {
-    let ((manager, held), cluster) = (keymanager(), Cluster::with_slots_of(1_000));
+    let ((manager, held), cluster) = (keymanager(), Cluster::with_slots_of(1_500));
     let (shares, token) = (super::keystores(&cluster.directory(0)), cluster.place.path().join("token"));
     held.lock().expect("nothing panics").push(shares[0].clone());
     let mut node = cluster.start_with(0, &["--switch-keymanager-address", &manager]);
