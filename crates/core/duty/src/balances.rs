@@ -18,6 +18,11 @@ pub(crate) struct BalanceHistory(BTreeMap<Epoch, Balances>);
 
 impl BalanceHistory {
     pub(crate) fn note(&mut self, now: Epoch, balances: Balances) {
+        // The node's own sync committee messages resume then, and raise the balances again.
+        if self.shows_no_signer(now) {
+            return;
+        }
+
         self.0.insert(now, balances);
         self.0.retain(|epoch, _| epoch.0.saturating_add(FALLS) >= now.0);
     }

@@ -221,10 +221,21 @@ impl DoppelgangerCheck {
 
     /// Whether an attestation of this validator for `epoch` would bar it, once verified. The wait after a restore has its own rule, because
     /// the attestations are usually the cluster's.
-    pub(crate) fn would_bar(&self, key: &GroupKey, epoch: Epoch) -> bool {
+    fn would_bar(&self, key: &GroupKey, epoch: Epoch) -> bool {
         !self.is_restored()
             && epoch >= self.bars_from
             && self.unchecked.get(key).is_some_and(|validator| !validator.is_barred)
+    }
+
+    /// Marks the validator as suspect if its attestation for `epoch` would bar it, and cannot be the cluster's own. Returns whether it did.
+    /// `unseen` is the number of peers that may have signed without this node's knowledge.
+    pub(crate) fn suspect(&mut self, key: &GroupKey, epoch: Epoch, unseen: usize, threshold: usize) -> bool {
+        let would_bar = self.would_bar(key, epoch);
+        let Some(validator) = self.unchecked.get_mut(key) else { return false };
+
+        let is_foreign = would_bar && validator.signing_peers.len() + unseen < threshold;
+        validator.is_suspect |= is_foreign;
+        is_foreign
     }
 
     /// Bars all validators that seem to have attested, now that one such attestation of `key` is verified. Its signer probably has the
@@ -325,9 +336,6 @@ impl DoppelgangerCheck {
     pub fn note_on_chain(&mut self, key: GroupKey, epoch: Epoch) {
         if let Some(restore) = &mut self.restore {
             restore.note_attested(key, epoch);
-        }
-        if self.would_bar(&key, epoch) {
-            self.unchecked.entry(key).and_modify(|validator| validator.is_suspect = true);
         }
 
         let validator = self.unchecked.get_mut(&key).map(|validator| &mut validator.quiet_from);

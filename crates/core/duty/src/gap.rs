@@ -98,6 +98,10 @@ impl GapCheck {
         }
     }
 
+    pub(crate) fn is_search_served(&self) -> bool {
+        self.is_search_served
+    }
+
     pub(crate) fn note_balances(&mut self, now: Epoch, balances: Balances) {
         self.balances.note(now, balances);
     }

@@ -92,7 +92,7 @@ pub(crate) struct SlashingResume {
     /// Indices of the slashed validators, or `all`. Confirms that you have stopped whatever else was signing with their keys
     #[arg(long, value_name = "INDEX", value_delimiter = ',', conflicts_with = "no_new_shares")]
     pub(crate) slashed: Vec<IndexOrAll>,
-    /// Confirm that you have stopped the second signer that `phalanx status` reports. --slashed includes this
+    /// Confirm that you have stopped the second signer that `phalanx status` reports. For the brake, --slashed includes this
     #[arg(long, conflicts_with = "no_new_shares")]
     pub(crate) second_signer: bool,
     /// Skip the confirmation prompt

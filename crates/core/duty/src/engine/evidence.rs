@@ -71,6 +71,9 @@ impl Engine {
             return None;
         }
 
+        let unconnected = self.config.peers.saturating_sub(1 + self.connected.len());
+        let unseen = unconnected + qbft::faults(self.config.peers);
+
         let mut suspicions = Vec::new();
         let mut doppelganger = None;
         for &validator in validators {
@@ -79,7 +82,7 @@ impl Engine {
             // The previous client may attest until its validator has passed the doppelganger check.
             if let Some(check) = self.doppelganger.as_mut().filter(|check| check.holds(&key)) {
                 check.note_on_chain(key, epoch);
-                if check.would_bar(&key, epoch) {
+                if check.suspect(&key, epoch, unseen, self.config.threshold) {
                     doppelganger.get_or_insert((
                         key,
                         Evidence { slot, validator, kind: EvidenceKind::ForeignAttestation },

@@ -109,7 +109,16 @@ impl Engine {
         }
     }
 
-    pub(super) fn note_balances(&mut self, balances: Balances) {
+    /// Whether duties are waiting for the validators' balances to fall.
+    pub(super) fn awaits_balances(&self) -> bool {
+        self.gap_wait == Some(GapWait::Unsearched)
+            && self.gap.as_ref().is_some_and(|gap| !gap.is_search_served())
+    }
+
+    pub(super) fn note_balances(&mut self, mut balances: Balances) {
+        // The previous client may attest until its validator has passed the doppelganger check.
+        balances.retain(|key, _| self.check_holding(key).is_none());
+
         let epoch = self.current_epoch();
         if let Some(gap) = &mut self.gap {
             gap.note_balances(epoch, balances);

@@ -235,9 +235,11 @@ impl Engine {
     ///
     /// Aggregates, sync committee duties and payload attestations are held back during a doppelganger check. Beacon nodes may count them as
     /// validator activity, so the check would mistake this node for a doppelganger and not end. They are also held back while signing is
-    /// halted after a slashing.
+    /// halted after a slashing. Sync committee messages also wait with the gap check for falling balances, which their rewards would hide.
     pub(super) fn holds_back(&self, kind: DutyKind, key: &GroupKey) -> Option<Reason> {
+        let hides_penalties = kind == DutyKind::SyncMessage && self.awaits_balances();
         crate::waits::holds_back(&self.brake, self.check_holding(key), kind)
+            .or(hides_penalties.then_some(Reason::BlocksUnsearched))
     }
 
     /// Stops this node from signing attestations and blocks that might conflict with signatures from a second process that uses the same

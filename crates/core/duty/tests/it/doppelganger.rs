@@ -163,13 +163,19 @@ fn verify_on_chain(node: &mut Node, epoch: u64, on_chain: &[u8], is_valid: bool)
     verified
 }
 
+fn connected(peers: u8) -> Node {
+    let mut node = checking();
+    (1..=peers).for_each(|peer| _ = node.step(Input::Connected(PeerIndex(peer))));
+    node
+}
+
 fn release_in(node: &mut Node, slot: u64) -> Outputs {
     node.step(Input::Brake(BrakeRecord { bars_released_in: Some(Slot(slot)), ..BrakeRecord::default() }))
 }
 
 #[test]
 fn a_verified_attestation_bars_its_validators_until_a_release_and_two_quiet_epochs() {
-    let mut node = checking();
+    let mut node = connected(2);
     assert!(stored_unchecked(&verify_on_chain(&mut node, 2, &[6, 7], true)).is_some());
     (3..7).for_each(|epoch| _ = report(&mut node, epoch, Some(false)));
     assert_eq!(node.engine.barred(), [key(6), key(7)].into());
@@ -187,9 +193,11 @@ fn a_verified_attestation_bars_its_validators_until_a_release_and_two_quiet_epoc
 }
 
 #[test]
-fn an_attestation_that_is_false_or_from_before_the_check_bars_nothing() {
-    let mut node = checking();
+fn an_attestation_that_is_false_or_early_or_may_be_the_clusters_own_bars_nothing() {
     let is_verification = |output: &Output| matches!(output, Output::VerifySighting { .. });
+    assert!(!search(&mut connected(1), 2, &[6]).0.iter().any(is_verification));
+
+    let mut node = connected(3);
     assert!(!search(&mut node, 1, &[6]).0.iter().any(is_verification));
 
     verify_on_chain(&mut node, 2, &[6], false);
@@ -304,11 +312,11 @@ fn a_validator_passes_when_more_peers_sign_for_it_than_may_be_byzantine() {
 #[test]
 fn a_validator_that_was_queued_needs_a_threshold_of_peers_because_joiners_do_not_check_it() {
     let mut node = checking();
-    let mut duties = node.chain.duties(Epoch(1));
+    node.at(17, 4_000);
+    let mut duties = node.chain.duties(Epoch(3));
     duties.attesters.clear();
     node.step(Input::Resolved(duties));
 
-    node.at(17, 4_000);
     let have_passed = [1, 2, 3].map(|peer| stored_unchecked(&attests(&mut node, peer, 17, true)).is_some());
     assert_eq!(have_passed, [false, false, true]);
 }

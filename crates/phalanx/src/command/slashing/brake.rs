@@ -23,7 +23,8 @@ const NAMED: usize = 10;
 pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     let data = arguments.node.data();
     let mut record = store::brake::read(&data)?;
-    if arguments.second_signer && release_barred(arguments, &mut record)? && !record.is_engaged() {
+    // An engaged brake is released on its own, because a barred validator may have been handed over.
+    if arguments.second_signer && !record.is_engaged() && release_barred(arguments, &mut record)? {
         return Ok(ExitCode::SUCCESS);
     }
 

@@ -63,7 +63,8 @@ impl ChainClient {
     /// Returns the balances of the first active validators, from the first synced beacon node that responds.
     async fn sample_balances(&self) -> Option<Balances> {
         let keys: Vec<_> = self.config.status.read(|state| {
-            let active = state.history.validators().iter().filter(|known| known.is_active);
+            let validators = state.history.validators();
+            let active = validators.iter().filter(|known| known.is_active);
             active.map(|known| known.key).take(SAMPLED_BALANCES).collect()
         });
 

@@ -52,7 +52,9 @@ fn can_miss(kind: DutyKind, reason: Reason) -> bool {
         }
 
         LedgerRefused | LedgerUnavailable | LedgerRefusesValue | LedgerUnwitnessed | AttestedElsewhere
-        | BlocksUnsearched | BlockOptimistic | OwnViewMissing => matches!(kind, Attester | Proposer),
+        | BlockOptimistic | OwnViewMissing => matches!(kind, Attester | Proposer),
+
+        BlocksUnsearched => matches!(kind, Attester | Proposer | SyncMessage),
 
         WrongEpoch
         | CheckpointsDiffer
