@@ -196,6 +196,10 @@ def duties(spec, fork):
     state.fork.previous_version = getattr(spec.config, f"{before}_FORK_VERSION")
     state.fork.current_version = getattr(spec.config, f"{fork.upper()}_FORK_VERSION")
     state.fork.epoch = FORK_EPOCH
+    # Some domains come from the configured schedule instead of the state.
+    spec.compute_fork_version = lambda epoch: (
+        state.fork.current_version if epoch >= FORK_EPOCH else state.fork.previous_version
+    )
     due_ms = {
         "attestation": int(spec.get_attestation_due_ms()),
         "aggregate": int(spec.get_aggregate_due_ms()),
