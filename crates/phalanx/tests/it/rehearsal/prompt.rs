@@ -243,8 +243,7 @@ fn the_commands_of_the_page_lead_from_the_deposit_to_the_exit() {
 fn the_commands_of_the_page_on_gloas_cross_the_fork_and_distinguish_the_relays() {
     let page = document("gloas.md");
     let (_, rehearsal) = page.split_once("\n## Rehearse").expect("the page has that section");
-    let (rehearsal, _) = rehearsal.split_once("\n## ").expect("another section follows");
-    let lines = block_lines(rehearsal);
+    let lines = block_lines(rehearsal.split("\n## ").next().unwrap_or_default());
     let [start, steps @ .., quit] = &lines[..] else { panic!("the section has no commands") };
     // Blocks have to be in time, and the nodes check payments only in the time that their duties leave.
     let mut reader = Reader::start(start, 2_500);

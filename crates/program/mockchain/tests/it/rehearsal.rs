@@ -70,7 +70,7 @@ async fn a_validator_goes_from_its_deposit_to_its_withdrawal_as_the_constants_sa
     let (_, queue) = driver.get("eth/v1/beacon/states/head/pending_deposits").await;
     let mut expected = json!(paid);
     expected["slot"] = json!("1");
-    assert_eq!((&queue["version"], &queue["data"]), (&json!("fulu"), &json!([expected])));
+    assert_eq!((&queue["version"], &queue["data"]), (&json!("heze"), &json!([expected])));
 
     let mut stages = Vec::new();
     for epoch in 0..17 {
