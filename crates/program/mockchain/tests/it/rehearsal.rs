@@ -2,7 +2,8 @@
 
 use cluster::{FULL_DEPOSIT, withdrawal_credentials};
 use eth::{
-    Address, Container, DepositData, DepositMessage, DomainType, Epoch, PublicKeyBytes, Slot, ValidatorIndex,
+    Address, Container, DepositData, DepositMessage, DomainType, Epoch, LocalForks, PublicKeyBytes, Slot,
+    ValidatorIndex,
 };
 use mockchain::{ChainConfig, Duty, interop_key};
 use serde_json::json;
@@ -14,7 +15,12 @@ const OURS: u64 = 8;
 const OWNER: Address = Address([7; 20]);
 
 async fn start() -> Driver {
-    let config = ChainConfig::rehearsal(([127, 0, 0, 1], 0).into(), 6000, 4, GENESIS_TIME);
+    start_at(LocalForks::LATEST).await
+}
+
+async fn start_at(forks: LocalForks) -> Driver {
+    let mut config = ChainConfig::rehearsal(([127, 0, 0, 1], 0).into(), 6000, 4, GENESIS_TIME);
+    config.scenario.forks = forks;
     let mut driver = Driver::of(config).await;
     driver.validators = OURS + 1;
     driver
@@ -63,14 +69,15 @@ async fn play(driver: &Driver, slots: std::ops::Range<u64>) {
 #[tokio::test]
 #[ignore = "waits for slots"]
 async fn a_validator_goes_from_its_deposit_to_its_withdrawal_as_the_constants_say() {
-    let driver = start().await;
+    // `play` signs no proposer preferences.
+    let driver = start_at(LocalForks::FULU).await;
     play(&driver, 0..2).await;
     let paid = deposit(&driver, OURS, FULL_DEPOSIT);
     assert_eq!(pay(&driver, &[paid]).await.0, 200);
     let (_, queue) = driver.get("eth/v1/beacon/states/head/pending_deposits").await;
     let mut expected = json!(paid);
     expected["slot"] = json!("1");
-    assert_eq!((&queue["version"], &queue["data"]), (&json!("heze"), &json!([expected])));
+    assert_eq!((&queue["version"], &queue["data"]), (&json!("fulu"), &json!([expected])));
 
     let mut stages = Vec::new();
     for epoch in 0..17 {
