@@ -185,7 +185,7 @@ pub enum Output {
     ///
     /// Signing stays stopped meanwhile. If the node crashes first, the peers' reports engage the brake again.
     StoreBrake(BrakeRecord),
-    /// Persist the validators that have not passed the doppelganger check, for [`Engine::checking_only`](crate::Engine::checking_only).
+    /// Persist the validators that have not passed the doppelganger check, for [`StartState`](crate::StartState).
     /// After a failure, the next start just checks more validators again.
     StoreUnchecked(BTreeSet<GroupKey>),
     /// Delete the marker file that makes a safety check, such as the doppelganger check, run at every start. The file may not exist. A
