@@ -322,10 +322,13 @@ impl Spec {
         if self.fork_at_slot(slot).is_due_early() { &self.due_gloas } else { &self.due }
     }
 
-    /// Converts basis points of a slot to nanoseconds, rounded down to whole milliseconds. The specification's
-    /// `get_slot_component_duration_ms` rounds to the nearest one, which is 1 ms later for attestations before Gloas.
+    /// Converts basis points of a slot to nanoseconds, rounded to the nearest millisecond as in the specification's
+    /// `get_slot_component_duration_ms`.
     fn due_ns(&self, basis_points: u64) -> i64 {
-        ns_from_ms(self.slot_duration_ms.saturating_mul(basis_points) / BASIS_POINTS)
+        ns_from_ms(
+            self.slot_duration_ms.saturating_mul(basis_points).saturating_add(BASIS_POINTS / 2)
+                / BASIS_POINTS,
+        )
     }
 }
 

@@ -216,11 +216,11 @@ mod tests {
         assert_eq!(times(DutyKind::Randao), (120 * SECOND, 125 * SECOND));
         assert_eq!(
             times(DutyKind::Attester),
-            (123_999_000_000, 217 * SECOND),
+            (124_000_000_000, 217 * SECOND),
             "an epoch and a twelfth of a slot"
         );
         assert_eq!(times(DutyKind::SyncContribution), (128 * SECOND, 133 * SECOND));
-        assert_eq!(times(DutyKind::SyncMessage), (123_999_000_000, 133 * SECOND));
+        assert_eq!(times(DutyKind::SyncMessage), (124_000_000_000, 133 * SECOND));
         assert_eq!(times(DutyKind::Aggregator), (128 * SECOND, 217 * SECOND));
         assert_eq!(times(DutyKind::PrepareAggregator).1, 313 * SECOND, "two epochs");
         assert_eq!(times(DutyKind::PayloadAttestation), (126 * SECOND, 133 * SECOND));

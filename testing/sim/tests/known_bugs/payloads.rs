@@ -119,6 +119,6 @@ pub(crate) fn votes_are_due_earlier_since_the_fork() {
         let at = world.when(0, |event| matches!(event, EngineEvent::Started(duty) if *duty == voting));
         at.map(|at| at.0 - world.at(slot, 0).0)
     };
-    assert_eq!(begun(FIRST - 1), Some(3_999_000_000));
+    assert_eq!(begun(FIRST - 1), Some(4_000_000_000));
     assert_eq!(begun(FIRST), Some(3_000_000_000), "a quarter of the slot");
 }

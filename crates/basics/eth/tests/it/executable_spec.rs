@@ -53,12 +53,9 @@ fn duties_are_due_when_the_specification_says() {
     for chain in chains() {
         let slot = chain.spec.first_slot(chain.duties.fork_epoch);
         let due = &chain.duties.due_ms;
-        // Before Gloas these two are due after 33.33% of the slot. The specification rounds that up, and `Spec` rounds it down.
-        let [attestation_ms, sync_message_ms] =
-            [due.attestation, due.sync_message].map(|ms| ms - i64::from(chain.fork < Fork::Gloas));
-        assert_eq!(chain.spec.attestation_due_ns(slot), attestation_ms * NS_PER_MS, "{chain}");
+        assert_eq!(chain.spec.attestation_due_ns(slot), due.attestation * NS_PER_MS, "{chain}");
         assert_eq!(chain.spec.aggregate_due_ns(slot), due.aggregate * NS_PER_MS, "{chain}");
-        assert_eq!(chain.spec.sync_message_due_ns(slot), sync_message_ms * NS_PER_MS, "{chain}");
+        assert_eq!(chain.spec.sync_message_due_ns(slot), due.sync_message * NS_PER_MS, "{chain}");
         assert_eq!(chain.spec.contribution_due_ns(slot), due.contribution * NS_PER_MS, "{chain}");
         let payload = (chain.spec.payload_due_ns(), chain.spec.payload_attestation_due_ns());
         assert_eq!(due.payload.is_some(), chain.fork >= Fork::Gloas, "{chain}");
@@ -71,7 +68,7 @@ fn duties_are_due_when_the_specification_says() {
             chain.preset.default_slot_duration_ms(),
             chain.fork,
         );
-        assert_eq!(local.attestation_due_ns(slot), attestation_ms * NS_PER_MS, "{chain}, by default");
+        assert_eq!(local.attestation_due_ns(slot), due.attestation * NS_PER_MS, "{chain}, by default");
         assert_eq!(local.contribution_due_ns(slot), due.contribution * NS_PER_MS, "{chain}, by default");
     }
 }

@@ -85,11 +85,11 @@ fn seconds_per_slot_serve_where_milliseconds_are_missing() {
 }
 
 #[test]
-fn duties_are_due_at_whole_milliseconds_rounded_down() {
+fn duties_are_due_at_the_nearest_millisecond() {
     let spec = Spec::from_api(&mainnet(), genesis()).expect("mainnet's answer");
-    assert_eq!(spec.attestation_due_ns(Slot(1)), 3_999_000_000);
+    assert_eq!(spec.attestation_due_ns(Slot(1)), 4_000_000_000);
     assert_eq!(spec.aggregate_due_ns(Slot(1)), 8_000_000_000);
-    assert_eq!(spec.sync_message_due_ns(Slot(1)), 3_999_000_000);
+    assert_eq!(spec.sync_message_due_ns(Slot(1)), 4_000_000_000);
     assert_eq!(spec.contribution_due_ns(Slot(1)), 8_000_000_000);
 }
 
@@ -98,7 +98,7 @@ fn duties_are_due_earlier_from_gloas_on_and_not_before() {
     let response = with("GLOAS_FORK_EPOCH", json!("500000"));
     let spec = Spec::from_api(&response, genesis()).expect("a chain that schedules Gloas");
     let first = spec.first_slot(Epoch(500_000));
-    assert_eq!(spec.attestation_due_ns(Slot(first.0 - 1)), 3_999_000_000);
+    assert_eq!(spec.attestation_due_ns(Slot(first.0 - 1)), 4_000_000_000);
     assert_eq!(spec.attestation_due_ns(first), 3_000_000_000);
     assert_eq!(spec.aggregate_due_ns(first), 6_000_000_000);
     assert_eq!(spec.payload_attestation_due_ns(), 9_000_000_000);

@@ -138,7 +138,7 @@ fn the_request_for_the_next_epoch_keeps_away_from_proposals() {
         (Fork::Gloas, 14, &[], at(14, 0)),
         (Fork::Gloas, 15, &[15], at(15, 0)),
         (Fork::Fulu, 8, &[], at(14, 0)),
-        (Fork::Fulu, 8, &[14], at(14, 3_999)),
+        (Fork::Fulu, 8, &[14], at(14, 4_000)),
     ];
     for (fork, start, proposals, expected) in cases {
         let window = window_of(fork);
@@ -313,11 +313,11 @@ fn proposers_depend_on_either_root_of_a_head() {
 fn duties_begin_once_and_in_rising_slot_order() {
     let (window, mut schedule) = (window(), Schedule::default());
     schedule.resolve(&window, at(8, 0), duties(1, 1, &[9, 10, 11]));
-    assert_eq!(schedule.begin(&window, at(9, 3_998)), []);
-    assert_eq!(schedule.next_event(&window, at(9, 3_998)), at(9, 3_999));
-    assert_eq!(schedule.begin(&window, at(9, 3_999)), [attesting(9)]);
     assert_eq!(schedule.begin(&window, at(9, 3_999)), []);
-    assert_eq!(schedule.next_event(&window, at(9, 3_999)), at(9, 8_000));
+    assert_eq!(schedule.next_event(&window, at(9, 3_999)), at(9, 4_000));
+    assert_eq!(schedule.begin(&window, at(9, 4_000)), [attesting(9)]);
+    assert_eq!(schedule.begin(&window, at(9, 4_000)), []);
+    assert_eq!(schedule.next_event(&window, at(9, 4_000)), at(9, 8_000));
     assert_eq!(schedule.begin(&window, at(9, 8_000)), [aggregating(9)]);
     schedule.set_head(&window, head(10, 1));
     assert_eq!(schedule.begin(&window, at(10, 500)), [attesting(10)], "the head is there");
@@ -341,7 +341,7 @@ fn a_head_that_outdates_the_duties_hurries_nobody() {
     schedule.set_head(&window, head(10, 3));
     schedule.resolve(&window, at(10, 100), duties(1, 3, &[10]));
     schedule.set_head(&window, head(10, 4));
-    assert_eq!(schedule.begin(&window, at(10, 3_999)), [], "the new duties may still come");
+    assert_eq!(schedule.begin(&window, at(10, 4_000)), [], "the new duties may still come");
     assert!(schedule.begin(&window, at(10, 8_000)).contains(&attesting(10)), "nobody answered in time");
 }
 
@@ -479,12 +479,12 @@ fn the_next_event_lies_ahead() {
     let (window, mut schedule) = (window(), Schedule::default());
     schedule.resolve(&window, at(8, 0), duties(1, 1, &[9]));
     // The vote has not begun, but it is due: nothing more is to be waited for until aggregates are.
-    assert_eq!(schedule.next_event(&window, at(9, 3_999)), at(9, 8_000));
+    assert_eq!(schedule.next_event(&window, at(9, 4_000)), at(9, 8_000));
     schedule.begin(&window, at(9, 100));
     schedule.settle(&window, at(9, 100));
-    assert!(schedule.is_quiet(at(9, 3_998)) && !schedule.is_quiet(at(9, 3_999)));
+    assert!(schedule.is_quiet(at(9, 3_999)) && !schedule.is_quiet(at(9, 4_000)));
     assert!(!schedule.is_quiet(at(9, 5_000)), "who wakes late has more to do, not less");
-    for (now, next) in [(200, (9, 3_999)), (3_999, (9, 8_000)), (5_000, (9, 8_000)), (8_000, (10, 0))] {
+    for (now, next) in [(200, (9, 4_000)), (4_000, (9, 8_000)), (5_000, (9, 8_000)), (8_000, (10, 0))] {
         assert_eq!(schedule.next_event(&window, at(9, now)), at(next.0, next.1), "{now}");
     }
 }

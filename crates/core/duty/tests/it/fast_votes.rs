@@ -103,7 +103,7 @@ fn skipped_rounds_do_not_weaken_the_rules_for_values_before_two_seconds() {
     node.receive(duty, said(Kind::Prepare, 2, 5, Some(omitting.hash)), &[]);
     assert!(node.proposed(duty, 5, &omitting).consulted().is_empty());
     node.wake_until(node.time(SLOT + 1, 0), |output| matches!(output, duty::Output::Consult { .. }));
-    assert_eq!(node.now, node.time(SLOT, 3_999 + 2_000), "attestations are due after 33.33 % of the slot");
+    assert_eq!(node.now, node.time(SLOT, 4_000 + 2_000), "attestations are due after 33.33 % of the slot");
 }
 
 #[test]

@@ -86,7 +86,7 @@ fn beside_an_old_peer(round_trip_ms: i64) -> Node {
     downgrade(&mut node);
     node.at(SLOT, 3_900);
     (1..3).for_each(|peer| _ = is_ready(&mut node, peer, round_trip_ms));
-    node.at(SLOT, 3_999);
+    node.at(SLOT, 4_000);
     node
 }
 
@@ -123,7 +123,7 @@ fn beside_an_old_peer_the_timer_ends_round_1_on_slow_lines_too() {
     node.wake_until(node.time(SLOT + 1, 0), |output| {
         matches!(output, Output::Event(EngineEvent::RoundTimeout { .. }))
     });
-    assert_eq!(node.now, node.time(SLOT, 4_999));
+    assert_eq!(node.now, node.time(SLOT, 5_000));
 }
 
 /// Views are split, so that the instance needs a second round. The fourth node is old, and is connected for only a part of the slot.

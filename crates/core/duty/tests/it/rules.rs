@@ -100,7 +100,7 @@ fn rounds_and_leaders_follow_the_rules() {
     };
     let outputs =
         node.wake_until(node.time(SLOT + 1, 0), |output| timed_out(output).is_some()).expect("a round ends");
-    assert_eq!(node.now, node.time(SLOT, 3_999 + 300), "attestations are due after 33.33 % of the slot");
+    assert_eq!(node.now, node.time(SLOT, 4_000 + 300), "attestations are due after 33.33 % of the slot");
     assert_eq!(outputs.0.iter().find_map(timed_out), Some((leader(duty, 1, 4) + 2) % 4));
 }
 

@@ -84,7 +84,7 @@ pub(crate) fn due_ms(fork: Fork, kind: DutyKind) -> i64 {
     let is_gloas = fork >= Fork::Gloas;
     match kind {
         DutyKind::Attester | DutyKind::SyncMessage if is_gloas => 3_000,
-        DutyKind::Attester | DutyKind::SyncMessage => 3_999,
+        DutyKind::Attester | DutyKind::SyncMessage => 4_000,
         DutyKind::Aggregator | DutyKind::SyncContribution if is_gloas => 6_000,
         DutyKind::Aggregator | DutyKind::SyncContribution => 8_000,
         DutyKind::PayloadAttestation => 6_000,

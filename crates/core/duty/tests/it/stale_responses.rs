@@ -173,5 +173,5 @@ fn attesters_from_before_a_reorganisation_are_requested_again_until_attestations
         }
         repeated_at.push(node.now);
     }
-    assert_eq!(repeated_at, [1_250, 1_500, 2_000, 3_000, 3_999].map(|ms| node.time(12, ms)));
+    assert_eq!(repeated_at, [1_250, 1_500, 2_000, 3_000, 4_000].map(|ms| node.time(12, ms)));
 }

@@ -19,7 +19,7 @@ use crate::node::{Node, Outputs, said};
 /// Peer 2 leads round 1 of this slot's block.
 const BLOCK: u64 = 12;
 
-/// Peer 1 leads round 1 of this slot's attestation, which is due after 3,999 ms.
+/// Peer 1 leads round 1 of this slot's attestation, which is due after 4 s.
 const VOTE: u64 = 10;
 
 const NEAR: [i64; 3] = [80; 3];
@@ -73,10 +73,10 @@ fn responses(node: &mut Node, source: u8, duty: Duty, value: &Value) -> Outputs 
 #[test]
 fn the_timeout_of_an_attestation_is_three_round_trips_to_the_nearest_quorum_and_the_upload() {
     for (round_trips_ms, timeout_ms) in [(NEAR, 340), ([10, 50, 900], 250), ([2_000; 3], 6_100)] {
-        let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), round_trips_ms, |_| {});
+        let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 4_000), round_trips_ms, |_| {});
         let own = node.vote(VOTE, 0);
         node.fetched(attesting(VOTE), &own);
-        let end = with_upload(node.time(VOTE, 3_999 + timeout_ms), &own);
+        let end = with_upload(node.time(VOTE, 4_000 + timeout_ms), &own);
         assert_eq!(first(&mut node, round_trips_ms, is_skip_on_timeout), end, "{round_trips_ms:?}");
     }
 }
@@ -148,7 +148,7 @@ fn each_peer_has_a_round_trip_and_30_ms_to_send_a_value() {
 #[test]
 fn a_node_with_quick_lines_follows_two_slow_peers_and_not_one() {
     for (slow_peers, times_out) in [(1, true), (2, false)] {
-        let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), NEAR, |_| {});
+        let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 4_000), NEAR, |_| {});
         for peer in 1..=slow_peers {
             let status = PeerStatus { has_slow_lines: true, ..ready(&node, 80) };
             send(&mut node, peer, PeerMessage::Status(status));
@@ -178,9 +178,9 @@ fn a_node_notifies_its_peers_of_slow_lines() {
 fn the_timer_is_slow_beyond_a_round_trip_of_800_ms() {
     for (round_trips_ms, first_round_ms) in [([800; 3], 1_000), ([801; 3], 13_000), ([80, 80, 3_000], 1_000)]
     {
-        let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), round_trips_ms, |_| {});
+        let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 4_000), round_trips_ms, |_| {});
         let is_timeout = |output: &Output| matches!(output, Output::Event(EngineEvent::RoundTimeout { .. }));
-        assert_eq!(first(&mut node, round_trips_ms, is_timeout), node.time(VOTE, 3_999 + first_round_ms));
+        assert_eq!(first(&mut node, round_trips_ms, is_timeout), node.time(VOTE, 4_000 + first_round_ms));
     }
 }
 
@@ -221,7 +221,7 @@ fn a_beacon_node_with_a_newer_head_is_waited_for_half_a_second_or_two_if_the_oth
         });
         let older = Beacon { stalled_at: Some(Slot(older_slot)), ..Beacon::default() };
         node.step(head_event(node.chain.head(Slot(older_slot), &older)));
-        node.at(VOTE, 3_999);
+        node.at(VOTE, 4_000);
         node.step(Input::Head {
             source: BeaconNodeId(1),
             head: node.chain.head(Slot(VOTE), &Beacon::default()),
@@ -233,7 +233,7 @@ fn a_beacon_node_with_a_newer_head_is_waited_for_half_a_second_or_two_if_the_oth
         let is_consulted = |output: &Output| matches!(output, Output::Consult { .. });
         assert_eq!(
             first(&mut node, NEAR, is_consulted),
-            node.time(VOTE, 3_999 + waited_ms),
+            node.time(VOTE, 4_000 + waited_ms),
             "slot {older_slot}"
         );
     }

@@ -149,8 +149,8 @@ mod tests {
         assert_eq!(took(Some(500), &[0; 4]), Some(3690), "no head before the block is verified");
         assert_eq!(
             [took(Some(500), &[5000; 4]), took(None, &[0; 4])],
-            [Some(201); 2],
-            "they are due after 3,999 ms"
+            [Some(200); 2],
+            "they are due after 4 s"
         );
     }
 

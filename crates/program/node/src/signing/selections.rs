@@ -147,6 +147,6 @@ mod tests {
         let spec = spec();
         let all = batches(&spec, Epoch(2), 10_000, spec.slot_start_ns(Slot(32)));
         let into_slot_ms = all.iter().map(|batch| batch.begin_ns % spec.slot_duration_ns() / 1_000_000);
-        assert_eq!(Vec::from_iter(into_slot_ms), [4_999; 16]);
+        assert_eq!(Vec::from_iter(into_slot_ms), [5_000; 16]);
     }
 }

@@ -215,7 +215,7 @@ mod tests {
 
         assert_eq!(
             lines,
-            ["INFO Published attestations topic=duty slot=5 count=1000 operators=[0, 1, 2, 3] delay_ms=141"]
+            ["INFO Published attestations topic=duty slot=5 count=1000 operators=[0, 1, 2, 3] delay_ms=140"]
         );
     }
 
@@ -235,7 +235,7 @@ mod tests {
 
         assert_eq!(
             lines,
-            ["INFO Published attestations topic=duty slot=5 count=2 operators=[0, 1, 2] delay_ms=141"]
+            ["INFO Published attestations topic=duty slot=5 count=2 operators=[0, 1, 2] delay_ms=140"]
         );
     }
 

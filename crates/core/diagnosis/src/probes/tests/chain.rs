@@ -136,7 +136,7 @@ fn a_blocks_time_and_size_follow_the_protocol_and_the_fork() {
     blocks(&[], &[], EPOCH_10 - 1).assert(
         "blocks",
         GOOD,
-        "with the fast protocol, a block takes about 175 ms of the available 2499 ms",
+        "with the fast protocol, a block takes about 175 ms of the available 2500 ms",
     );
     blocks(&[], &["bob"], EPOCH_10 - 1).assert("blocks", GOOD, "a full block of 2048 KiB");
     blocks(&[], &["bob"], EPOCH_10).assert(
