@@ -39,25 +39,41 @@ fn every_state_of_the_key_shares_comes_up_and_every_fix_leads_out_of_its_state()
     panic!("the lives have only the states {states:?} and the remedies {fixes:?}");
 }
 
+/// Each flaw, with the invariant that it breaks in the life with that seed.
+const FLAWS: [(Flaw, Invariant, u64); 11] = [
+    (Flaw::TrustsQuietChain, Invariant::OneThreshold, 83),
+    (Flaw::DeletesEarly, Invariant::KeysExist, 50),
+    (Flaw::NeverVisits, Invariant::ReplacementIsLearned, 1),
+    (Flaw::OnlyFetches, Invariant::OneThreshold, 802),
+    (Flaw::IgnoresOtherShares, Invariant::WarnedNodeStops, 282),
+    (Flaw::KeepsNoteOfUnusedShares, Invariant::TrustIsEarned, 13),
+    (Flaw::DeclaresNoHistory, Invariant::SwitchIsWhole, 49),
+    (Flaw::DropsRemovedShares, Invariant::RemovedSharesAreKept, 0),
+    (Flaw::ExportsEarly, Invariant::ExportIsSafe, 37),
+    (Flaw::TrustsImports, Invariant::OneSigner, 20),
+    (Flaw::ForgetsHandover, Invariant::OneSigner, 31),
+];
+
 #[test]
-#[ignore = "takes over five seconds"]
 fn worlds_detect_each_missing_rule() {
-    // Each search begins at a seed that has shown the flaw. If the simulator changes, the search only takes longer.
-    for (flaw, invariant, first) in [
-        (Flaw::TrustsQuietChain, Invariant::OneThreshold, 44),
-        (Flaw::DeletesEarly, Invariant::KeysExist, 9),
-        (Flaw::NeverVisits, Invariant::ReplacementIsLearned, 1),
-        (Flaw::OnlyFetches, Invariant::OneThreshold, 94),
-        (Flaw::IgnoresOtherShares, Invariant::WarnedNodeStops, 159),
-        (Flaw::KeepsNoteOfUnusedShares, Invariant::TrustIsEarned, 12),
-        (Flaw::DeclaresNoHistory, Invariant::SwitchIsWhole, 49),
-        (Flaw::DropsRemovedShares, Invariant::RemovedSharesAreKept, 0),
-        (Flaw::ExportsEarly, Invariant::ExportIsSafe, 0),
-        (Flaw::TrustsImports, Invariant::OneSigner, 0),
-        (Flaw::ForgetsHandover, Invariant::OneSigner, 0),
-    ] {
-        let seed = (first..first + 1_000).find(|seed| run(*seed, Some(flaw)).broken == Some(invariant));
-        assert_eq!(seed.map(|seed| run(seed, None).broken), Some(None), "{flaw:?}");
+    for (flaw, invariant, seed) in FLAWS {
+        let broken = [Some(flaw), None].map(|flaw| run(seed, flaw).broken);
+        assert_eq!(
+            broken,
+            [Some(invariant), None],
+            "{flaw:?}: take its new seed from `by_hand_find_a_seed_for_each_flaw`"
+        );
+    }
+}
+
+#[test]
+#[ignore = "takes minutes"]
+#[expect(clippy::print_stdout, reason = "a person copies the seeds")]
+fn by_hand_find_a_seed_for_each_flaw() {
+    for (flaw, invariant, known) in FLAWS {
+        let seed =
+            [known].into_iter().chain(0..2_000).find(|seed| run(*seed, Some(flaw)).broken == Some(invariant));
+        println!("{flaw:?}: {}", seed.expect("some life shows the flaw"));
     }
 }
 
