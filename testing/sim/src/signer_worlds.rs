@@ -6,12 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use sim::signers::{self, Difference, Kind, Outcome, Script};
 
-/// Every seed has a world without a second signer, and one seed in so many also has the two kinds with one.
+/// Every seed has the two kinds of world without a second signer, and one seed in so many also has the three with one.
 const WITH_SECOND_SIGNER: u64 = 5;
 
 fn kinds(seed: u64) -> impl Iterator<Item = Kind> {
-    let count = if seed.is_multiple_of(WITH_SECOND_SIGNER) { 3 } else { 1 };
-    [Kind::NoSecondSigner, Kind::OutdatedGroup, Kind::FullKeyClient].into_iter().take(count)
+    let count = if seed.is_multiple_of(WITH_SECOND_SIGNER) { 5 } else { 2 };
+    [Kind::NoSecondSigner, Kind::Checked, Kind::OutdatedGroup, Kind::FullKeyClient, Kind::PreviousClient]
+        .into_iter()
+        .take(count)
 }
 
 /// Runs the worlds of these seeds; returns whether any failed.
@@ -55,8 +57,9 @@ pub(crate) fn sweep(seeds: Range<u64>, threads: usize) -> bool {
 fn print_summary(kind: Kind, outcomes: &[Outcome]) {
     let with_gap = outcomes.iter().filter(|outcome| outcome.has_gap).count();
     let braked = outcomes.iter().filter(|outcome| outcome.has_braked).count();
+    let barred = outcomes.iter().filter(|outcome| outcome.has_barred).count();
     println!(
-        "{kind:?}: {} worlds pass, {with_gap} with a block search, {braked} with the brake engaged",
+        "{kind:?}: {} worlds pass, {with_gap} with a block search, {braked} with the brake engaged, {barred} with a bar",
         outcomes.len()
     );
     if kind != Kind::NoSecondSigner {

@@ -3,6 +3,8 @@
 //!
 //! Without a second signer, no node may brake, and watching may cost only the waits that docs/protocol/second-signer.md lists. With one,
 //! the cluster must stay silent or brake, and it must fail to do so without watching.
+//!
+//! Worlds with a doppelganger check run only once. No node may bar a validator without a second signer, and all must bar it with one.
 
 mod script;
 
@@ -45,6 +47,7 @@ pub struct Outcome {
     pub counts: BTreeMap<Difference, u64>,
     pub has_gap: bool,
     pub has_braked: bool,
+    pub has_barred: bool,
 }
 
 /// Runs the script with both kinds of nodes.
@@ -52,13 +55,19 @@ pub struct Outcome {
 /// # Errors
 /// Says which rule was broken.
 pub fn compare(script: &Script) -> Result<Outcome, String> {
+    if matches!(script.kind, Kind::Checked | Kind::PreviousClient) {
+        let finished = run(script, true, 0, false).map_err(|violation| violation.to_string())?;
+        finished.check_bars(script)?;
+        return Ok(finished.outcome());
+    }
+
     let pair = |stream| -> Result<(Finished, Finished), String> {
         let run =
             |is_watchful| run(script, is_watchful, stream, false).map_err(|violation| violation.to_string());
         Ok((run(false)?, run(true)?))
     };
     let (old, new) = pair(0)?;
-    let mut outcome = Outcome { has_gap: new.has_gap(), has_braked: new.has_braked(), ..Outcome::default() };
+    let mut outcome = new.outcome();
 
     if script.kind != Kind::NoSecondSigner {
         new.check_protection(script)?;
@@ -125,6 +134,8 @@ impl World {
             Action::BlockReading(node, reading) => self.nodes[node].beacon.block_reading = reading,
             Action::InclusionDelay(delay) => self.on_chain.inclusion_delay = delay,
             Action::SecondSigner(is_running) => self.on_chain.has_second_signer = is_running,
+            Action::RestoreWithCommand(node) => self.restore_with_command(node),
+            Action::ReleaseBars(node) => self.release_bars(node),
             Action::SwitchShares { node, has_new_shares } => self.switch_shares(node, has_new_shares),
         }
     }
@@ -163,8 +174,37 @@ impl Finished {
         self.world.checks.is_published(duty, assignment) || self.world.has_voted_elsewhere(duty, assignment)
     }
 
-    fn has_gap(&self) -> bool {
-        self.world.nodes.iter().any(|node| node.searches > 0)
+    fn outcome(&self) -> Outcome {
+        Outcome {
+            counts: BTreeMap::new(),
+            has_gap: self.world.nodes.iter().any(|node| node.searches > 0),
+            has_braked: self.has_braked(),
+            has_barred: self.world.nodes.iter().any(|node| node.markers.has_barred),
+        }
+    }
+
+    fn check_bars(&self, script: &Script) -> Result<(), String> {
+        let world = &self.world;
+        let is_misled =
+            |node| (0..script.end).any(|slot| script.block_reading(node, slot) == BlockReading::Forged);
+        let released_in = script.released_in();
+
+        for node in (0..world.settings.nodes).filter(|node| world.is_honest(*node) && !is_misled(*node)) {
+            match (world.nodes[node].markers.has_barred, released_in) {
+                (true, None) => return Err(format!("node {node} bars a validator without a second signer")),
+                (false, Some(_)) => {
+                    return Err(format!("node {node} has not barred the previous client's validators"));
+                }
+                _ => {}
+            }
+        }
+
+        let Some(released_in) = released_in else { return Ok(()) };
+        match self.published().map(|(duty, _)| duty.slot).min() {
+            Some(first) if first.0 > released_in => Ok(()),
+            Some(first) => Err(format!("the cluster signs for a barred validator in slot {first}")),
+            None => Err("the cluster does not sign after the release".to_owned()),
+        }
     }
 
     fn has_braked(&self) -> bool {

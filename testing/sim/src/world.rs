@@ -45,9 +45,8 @@ mod transient_faults;
 mod uplink;
 mod wall_time;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
-use cluster::GroupKey;
 use duty::{
     Assignment, Config, ConsensusMessage, ConsensusRules, Duty, Engine, EngineEvent, Input, Output,
     PartialSet, PeerMemory, PeerWatermarks, Publication, Reason, RequestId, Time, To, WatermarkQueryId,
@@ -78,7 +77,7 @@ use crate::routine_fault::RoutineFault;
 
 pub use self::brake::BrakeState;
 pub use self::disk::Disk;
-pub use self::doppelganger::SplitKeys;
+pub use self::doppelganger::{Markers, SplitKeys};
 pub use self::endpoints::{EndpointFault, Endpoints};
 pub use self::observer::Observer;
 pub use self::on_chain::OnChain;
@@ -140,8 +139,7 @@ pub struct Node {
     /// Its first beacon node.
     pub beacon: Beacon,
     pub endpoints: Endpoints,
-    /// The validators that the marker of a doppelganger check on its disk lists.
-    pub unchecked: BTreeSet<GroupKey>,
+    pub markers: Markers,
     pub searches: u64,
     pub brake: BrakeState,
     pub client: Client,
@@ -360,7 +358,6 @@ impl World {
 
     pub fn start(&mut self, node: usize) {
         let validator = self.nodes[node].validator();
-        let split_keys = self.settings.split_keys.filter(|_| !self.nodes[node].unchecked.is_empty());
         let config = Config {
             spec: self.spec.clone(),
             me: self.peer(node),
@@ -378,12 +375,10 @@ impl World {
         let it = &mut self.nodes[node];
         let start = duty::StartState {
             trusts_ledger: it.rollback_check.trusts_ledger,
-            doppelganger_epochs: split_keys.map_or(0, |split| split.quiet_epochs),
-            unchecked: Some(it.unchecked.clone()),
             checks_gaps,
             last_attested: it.ledger.as_ref().and_then(Ledger::last_attested),
             peer_memory: Some(it.rollback_check.memory.clone()),
-            ..Default::default()
+            ..it.markers.start_state(self.settings.split_keys)
         };
         it.clock.ahead_ns += std::mem::take(&mut it.wall_ahead_ns);
         it.engine = Some(Engine::new(config, &start, it.clock.local(self.now)));
@@ -519,7 +514,7 @@ impl Node {
             compares_wall_time: false,
             beacon: Beacon::default(),
             endpoints: Endpoints::new(settings.beacon_nodes_of(peer)),
-            unchecked: keys(settings.validators).collect(),
+            markers: Markers::new(settings.validators, settings.split_keys.is_some()),
             searches: 0,
             client: Client::Honest,
             memory: Memory::default(),

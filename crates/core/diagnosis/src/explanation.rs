@@ -200,16 +200,18 @@ pub fn rollback_check(check: &StartCheck) -> Advice {
 }
 
 fn unsigned(by_signer: &BTreeMap<String, Vec<GroupKey>>) -> Advice {
-    let mut parts = Vec::new();
-    for (signer, keys) in by_signer {
-        let named: Vec<String> = keys.iter().take(NAMED).map(GroupKey::to_string).collect();
-        let mut part = format!("{signer} should be signing for {}", named.join(", "));
-        if keys.len() > NAMED {
-            part.push_str(&format!(" and {} more", keys.len() - NAMED));
-        }
-        parts.push(part);
-    }
+    let part = |(signer, keys): (&String, &Vec<GroupKey>)| {
+        format!("{signer} should be signing for {}", first_keys(keys.iter()))
+    };
+    let parts: Vec<String> = by_signer.iter().map(part).collect();
     Advice::new(format!("some validators have no working signer: {}", parts.join("; ")), Step::StartSigner)
+}
+
+/// Names the first few validators, and counts the others.
+pub(crate) fn first_keys<'a>(keys: impl ExactSizeIterator<Item = &'a GroupKey>) -> String {
+    let others = keys.len().saturating_sub(NAMED);
+    let named = keys.take(NAMED).map(GroupKey::to_string).collect::<Vec<_>>().join(", ");
+    if others == 0 { named } else { format!("{named} and {others} more") }
 }
 
 /// Returns the advice for a node that was restored from a backup: which operators to ask whether the cluster has replaced its key shares

@@ -67,8 +67,7 @@ pub struct Facts {
     /// True during this node's doppelganger check, and for an epoch afterwards. Its peers run the same check, which may begin long after
     /// their start and end a little later than this node's.
     pub may_peers_be_checking: bool,
-    /// How many active validators the doppelganger check holds back while the node signs for others.
-    pub unchecked_attesters: usize,
+    pub unchecked: duty::Unchecked,
 
     /// Whether this node is ready to perform validator duties and, if not, why.
     pub readiness: Readiness,

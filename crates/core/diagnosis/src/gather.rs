@@ -95,13 +95,13 @@ impl Facts {
                 .outages
                 .last_end()
                 .is_some_and(|end| seconds_between(end, now) < RECOVERY_S),
-            unchecked_attesters: observed.unchecked_attesters,
-            may_peers_be_checking: (observed.is_checking_for_doppelgangers && !observed.is_restored)
+            unchecked: observed.holds.unchecked.clone(),
+            may_peers_be_checking: (observed.holds.unchecked.are_all && !observed.holds.is_restored)
                 || observed.check_passed_in.is_some_and(|passed| slot.0 <= passed.0 + spec.slots_per_epoch),
             readiness,
             blocker: moment.blocker(readiness),
             shares: observed.shares.clone(),
-            risks: observed.risks.iter().filter(|(_, end)| now < **end).map(|(risk, _)| *risk).collect(),
+            risks: observed.risks_at(now).into_iter().collect(),
             ruled_out: observed.ruled_out.clone(),
             free_bytes: observed.free_bytes,
             backup_need: observed.backup_need,
@@ -260,14 +260,12 @@ impl Moment<'_> {
         let observed = self.observed;
         match readiness {
             Readiness::KeysMissing if observed.is_locked_out() => Some(Blocker::KeystoresLocked),
-            Readiness::Brake => Some(Blocker::Brake(observed.brake.clone())),
-            Readiness::DoppelgangerCheck
-                if observed.is_restored && observed.is_checking_for_doppelgangers =>
-            {
+            Readiness::Brake => Some(Blocker::Brake(observed.holds.brake.clone())),
+            Readiness::DoppelgangerCheck if observed.holds.is_restored => {
                 Some(Blocker::RestoredShares(observed.unconfirming_peers.clone()))
             }
-            Readiness::DoppelgangerCheck => observed.gap_wait.map(Blocker::Gap),
-            Readiness::LedgerUnwitnessed => observed.start_check.map(Blocker::RollbackCheck),
+            Readiness::DoppelgangerCheck => observed.holds.gap.map(Blocker::Gap),
+            Readiness::LedgerUnwitnessed => observed.holds.rollback_check.map(Blocker::RollbackCheck),
             Readiness::KeysMissing | Readiness::ValidatorClientSilent => {
                 let unsigned = observed.unsigned(self.now, self.spec);
                 if unsigned.is_empty() { None } else { Some(Blocker::Unsigned(unsigned)) }
@@ -292,9 +290,9 @@ impl Moment<'_> {
             _ if observed.shares.is_fetching() => Some(Wait::NewShares),
             Readiness::SharesExpired if observed.shares.has_just_fetched() => Some(Wait::NewShares),
             Readiness::LedgerUnwitnessed | Readiness::DoppelgangerCheck
-                if observed.is_checking_for_doppelgangers =>
+                if observed.holds.is_checking_all() =>
             {
-                if !observed.is_restored {
+                if !observed.holds.is_restored {
                     return Some(Wait::OtherClient);
                 }
                 // A restored node signs once it sees its peers attest, or once all have confirmed its key shares and the chain is quiet.
@@ -324,7 +322,7 @@ impl Moment<'_> {
     ///
     /// Returns `None` if no check is pending or its end is unknown.
     fn end_of_rollback_check(&self) -> Option<u64> {
-        let check = self.observed.start_check.filter(|check| check.is_time_confirmed)?;
+        let check = self.observed.holds.rollback_check.filter(|check| check.is_time_confirmed)?;
         // Attestations that are still withheld in their first epoch wait for the chain to justify a source.
         let end = [check.votes_from, check.all_from].into_iter().find(|from| *from > self.epoch())?;
         Some(unix_time(Time(self.spec.slot_start_ns(self.spec.first_slot(end))), self.spec))
@@ -404,19 +402,19 @@ pub(crate) fn roster(identity: &Identity, me: usize, observed: &Observations) ->
 fn tallies(history: &History, kind: DutyKind, now: Slot, is_in_outage: impl Fn(Slot) -> bool) -> Vec<Tally> {
     let ended = history.duties.iter().rev().filter(|(duty, steps)| {
         duty.kind == kind
-            && steps.slashed < steps.expected
+            && steps.excused < steps.expected
             && !matches!(steps.outcome(duty.slot, now), Outcome::Open | Outcome::None)
     });
     // While the chain leaves signatures out, only a block that includes one shows that this has ended.
     let needs_proof = ended.clone().any(|(_, steps)| steps.inclusion.left_out > 0);
     let tally = |(duty, steps): (&duty::Duty, &Steps)| Tally {
         slot: duty.slot,
-        succeeded: steps.succeeded().min(steps.expected - steps.slashed),
-        expected: steps.expected - steps.slashed,
+        succeeded: steps.succeeded().min(steps.expected - steps.excused),
+        expected: steps.expected - steps.excused,
         reason: steps.missed.iter().copied().find(|reason| *reason != Reason::ValidatorSlashed),
         stall: steps.stalled_at(kind),
         is_awaited: matches!(kind, DutyKind::Attester | DutyKind::SyncMessage)
-            && steps.done + steps.slashed >= steps.expected
+            && steps.done + steps.excused >= steps.expected
             && steps.inclusion.included + steps.inclusion.left_out < steps.done
             && (needs_proof || now.0 <= duty.slot.0 + INCLUSION_SLOTS),
         is_left_out: steps.inclusion.left_out > 0,
@@ -459,7 +457,7 @@ mod tests {
     fn the_rollback_check_belongs_to_the_start_only_while_it_has_an_end() {
         let unwitnessed = |is_time_confirmed, age_s| {
             let mut observed = Observations::new(2, Time(0));
-            observed.start_check = Some(StartCheck {
+            observed.holds.rollback_check = Some(StartCheck {
                 response_count: 0,
                 needed: 2,
                 is_time_confirmed,
@@ -487,8 +485,8 @@ mod tests {
             (true, false, 2, 60, None),
         ] {
             let mut observed = Observations::new(2, Time(0));
-            observed.is_checking_for_doppelgangers = true;
-            observed.is_restored = is_restored;
+            observed.holds.unchecked.are_all = true;
+            observed.holds.is_restored = is_restored;
             observed.are_shares_confirmed = are_shares_confirmed;
             observed.set_connected((1..=peers).map(PeerIndex).collect(), Time(0));
             assert_eq!(
@@ -510,6 +508,27 @@ mod tests {
             assert_eq!(wait(&observed, readiness, age_s), Some(Wait::Keystores(opened)));
         }
         assert_eq!(wait(&observed, Readiness::BeaconNodeDown, 60), None);
+    }
+
+    #[test]
+    fn the_misses_of_unchecked_validators_count_only_after_a_restore() {
+        let key = cluster::GroupKey(eth::PublicKeyBytes([1; 48]));
+        let unchecked =
+            duty::Unchecked { validators: std::sync::Arc::new([key].into()), ..Default::default() };
+
+        for is_restored in [false, true] {
+            let mut observed = Observations::new(0, Time(0));
+            observed.set_holds(duty::Holds {
+                is_restored,
+                unchecked: unchecked.clone(),
+                ..Default::default()
+            });
+            let expected = duty::EngineEvent::Expected { duty: Duty::new(Slot(1), DutyKind::Attester), key };
+            observed.note_event(&expected, PeerIndex(0), Time(spec().slot_start_ns(Slot(1))), &spec());
+
+            let missed = tallies(&observed.history, DutyKind::Attester, Slot(9), |_| false);
+            assert_eq!(missed.len(), usize::from(is_restored));
+        }
     }
 
     #[test]

@@ -41,6 +41,8 @@ pub struct History {
     pub(crate) planned: BTreeMap<Epoch, Planned>,
     pub(crate) validators: Arc<[ChainValidator]>,
     pub(crate) slashed: BTreeSet<PublicKeyBytes>,
+    /// The validators under the doppelganger check.
+    pub(crate) unchecked: std::sync::Arc<BTreeSet<GroupKey>>,
     pub acknowledged: BTreeSet<ValidatorIndex>,
     pub(crate) changes: u64,
     pub(crate) started: Option<Time>,
@@ -91,8 +93,8 @@ pub struct Steps {
     pub needs_relay: bool,
     /// The number of signatures that the duty needs: one per validator, or one for each of a validator's subcommittees.
     pub expected: usize,
-    /// How many of the expected signatures belong to slashed validators, for which nobody signs.
-    pub slashed: usize,
+    /// How many of the expected signatures belong to slashed or unchecked validators. Their misses are no fault of the cluster.
+    pub excused: usize,
     /// How many of the duty's signed messages, such as attestations, a beacon node has accepted.
     pub done: usize,
     /// Which of the duty's signed messages have been published, identified by validator and, where relevant, sync subcommittee.
@@ -254,11 +256,11 @@ impl History {
     pub fn note_event(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
         match event {
             EngineEvent::Expected { duty, key } => {
-                let is_slashed = self.slashed.contains(&key.0);
+                let is_excused = self.slashed.contains(&key.0) || self.unchecked.contains(key);
                 self.step(*duty, now, spec, |steps, _| {
                     steps.expected += 1;
                     steps.first_key.get_or_insert(*key);
-                    steps.slashed += usize::from(is_slashed);
+                    steps.excused += usize::from(is_excused);
                 });
             }
             EngineEvent::Decided { duty, round, leader, .. } => self.step(*duty, now, spec, |steps, at| {

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use cluster::GroupKey;
 use duty::beacon_nodes::Overview;
-use duty::{ClusterProtocol, Reason, StartCheck, Time};
+use duty::{ClusterProtocol, Holds, Time};
 use eth::Epoch;
 use qbft::PeerIndex;
 use reconfiguration::lifecycle::PeerLock;
@@ -141,23 +141,13 @@ pub struct Observations {
     /// Whether this node has made and sent a partial signature since its start.
     pub(crate) has_signed: bool,
 
-    /// Why this node is currently refusing to sign attestations, for example because a validator was slashed. `None` if it may sign them.
-    pub withheld: Option<Reason>,
-    /// The progress of the startup check that asks peers what this node has signed, to detect a slashing DB that was rolled back to an
-    /// older state. `None` if no such check is pending.
-    pub start_check: Option<StartCheck>,
+    pub holds: Holds,
     /// True if the slashing protection database is currently unusable, because a read or write failed. The next successful write clears
     /// this.
     pub is_ledger_closed: bool,
-    /// True while the node is still checking whether another client signs with its validators' keys.
-    pub is_checking_for_doppelgangers: bool,
-    pub unchecked_attesters: usize,
-    /// The latest slot in which a validator has passed that check.
+    /// The latest slot in which a validator has passed the doppelganger check.
     pub(crate) check_passed_in: Option<eth::Slot>,
-    /// What has made this node stop signing for all validators (the slashing brake).
-    pub(crate) brake: duty::BrakeCauses,
     pub(crate) evidence: Option<duty::Evidence>,
-    pub(crate) gap_wait: Option<duty::GapWait>,
     pub free_bytes: Option<u64>,
     /// The current problems that would not show up as missed duties, such as a second node running with this node's key.
     ///
@@ -169,7 +159,8 @@ pub struct Observations {
     /// because it may not have checked yet.
     pub(crate) ruled_out: Vec<Subject>,
 
-    pub is_restored: bool,
+    /// Whether this process has started from a restored backup.
+    pub was_restored: bool,
     /// True if the key shares that this node restored from a backup are confirmed to be the cluster's current ones. The confirmation comes
     /// either from all peers, or from this node's operator.
     pub are_shares_confirmed: bool,
@@ -257,6 +248,23 @@ impl Observations {
             history: History::since(now),
             ..Observations::default()
         }
+    }
+
+    pub fn set_holds(&mut self, holds: Holds) {
+        if holds.unchecked.barred.is_empty() && !self.holds.unchecked.barred.is_empty() {
+            self.note_risk(Risk::OtherClient, false);
+        }
+
+        // After a restore, the peers usually do the duties.
+        self.history.unchecked =
+            if holds.is_restored { Arc::default() } else { Arc::clone(&holds.unchecked.validators) };
+        self.holds = holds;
+    }
+
+    /// Returns the risks that are present at `now`, worst first. A bar outlasts the other client's attestations.
+    pub(crate) fn risks_at(&self, now: Time) -> BTreeSet<Risk> {
+        let noted = self.risks.iter().filter(|(_, end)| now < **end).map(|(risk, _)| *risk);
+        noted.chain((!self.holds.unchecked.barred.is_empty()).then_some(Risk::OtherClient)).collect()
     }
 
     pub fn set_connected(&mut self, peers: BTreeSet<PeerIndex>, now: Time) {

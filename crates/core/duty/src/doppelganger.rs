@@ -297,9 +297,10 @@ impl DoppelgangerCheck {
         self.unchecked.keys().copied()
     }
 
-    /// Whether f + 1 peers have been seen signing for some validator, so that they will probably sign for the others too.
-    pub(crate) fn has_signing_peers(&self) -> bool {
-        self.has_signing_peers
+    /// Whether the peers' signatures are likely to end the wait in time for a duty: after a restore, or once they have signed for some
+    /// validator. Otherwise the check lasts for whole epochs.
+    pub(crate) fn may_end_soon(&self) -> bool {
+        self.is_restored() || self.has_signing_peers
     }
 
     /// Whether every remaining validator was still awaiting activation at the last assessment.

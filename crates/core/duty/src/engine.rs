@@ -45,29 +45,24 @@ use qbft::{PeerIndex, Role, Time};
 
 pub use self::holdings::Holdings;
 use crate::agreement::Agreement;
-use crate::brake::Brake;
 use crate::chain::Heads;
 use crate::clocks::{ClockAction, Clocks};
 use crate::config::{Config, share_of};
-use crate::doppelganger::DoppelgangerCheck;
 use crate::duties::Duties;
-use crate::gap::GapCheck;
+use crate::guards::{Guarded, Guards};
 use crate::kinds::{View, randao_reveal, steps};
 use crate::missed::{Progress, miss_cause};
-use crate::own_messages::OwnMessages;
 use crate::presence::Presence;
 use crate::priority::CommonPriorities;
-use crate::rollback::RollbackCheck;
 use crate::schedule::Schedule;
-use crate::search::SearchProgress;
 use crate::selections::SelectionRequest;
 use crate::selections::Selections;
 use crate::start_state::StartState;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, EngineEvent, Evidence, GapWait, Input,
-    JobId, Output, Partial, Reason, RequestId,
+    Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, EngineEvent, Input, JobId, Output,
+    Partial, Reason, RequestId,
 };
 
 /// The maximum number of concurrent background jobs that verify or combine signatures. At this limit, new signatures that the validator
@@ -136,30 +131,8 @@ pub struct Engine {
     heads: Heads,
     beacon: beacon_nodes::BeaconWatch,
     clocks: Clocks,
-    doppelganger: Option<DoppelgangerCheck>,
-    /// The slot in which the doppelganger check ended, and the `Reason` to report for the duties that it blocked until then.
-    doppelganger_ended: Option<(Slot, Reason)>,
-    gap: Option<GapCheck>,
-    /// Whether the gap check held back the current epoch's duties at the last step.
-    is_gap_waiting: bool,
-    /// The gap check's wait, as last reported.
-    gap_wait: Option<GapWait>,
-    search: SearchProgress,
-    /// For each peer, the latest slot for which one of its partial signatures was verified as a [`Job::Share`].
-    sampled: BTreeMap<PeerIndex, Slot>,
-    own_messages: OwnMessages,
-    /// Each has its validator's key if that is still under the doppelganger check.
-    verifying: BTreeMap<Evidence, Option<GroupKey>>,
-    brake: Brake,
-    /// True while a resharing seems to have replaced this node's key shares. The node then signs no attestations or blocks.
-    ///
-    /// [`Input::SharesContradicted`] sets this once f + 1 peers report key shares that this node does not know. Here f is the number of
-    /// faulty nodes tolerated.
-    are_shares_contradicted: bool,
+    guards: Guards,
     duties: Duties,
-    /// True if the duty engine put off asking the slashing DB for permission to sign some duty, because signing was paused, for example
-    /// after a slashing or during a startup check. It asks again when signing resumes.
-    has_withheld: bool,
     connected: BTreeSet<PeerIndex>,
     presence: Presence,
     announced: statuses::Announced,
@@ -181,10 +154,6 @@ pub struct Engine {
     jobs: BTreeMap<JobId, (Slot, Job)>,
     next_job: u64,
     swept: Slot,
-    rollback: RollbackCheck,
-    /// The peers for which two node processes are currently running with the same identity key. Kept so that the start and end of each case
-    /// are reported only once.
-    duplicated_peers: BTreeSet<PeerIndex>,
 }
 
 /// A signature verification or combination that the engine has handed to a worker. Holds what the engine needs to process the result.
@@ -238,20 +207,11 @@ impl Engine {
             "a threshold below the quorum lets an equivocating peer complete two signatures"
         );
         let window = Window::new(config.spec.clone());
-        let validators = config.validators.keys().copied();
-        Engine {
-            rollback: rollback::begin(&config, start, &window, now),
-            doppelganger: start.doppelganger_check(validators, now, &window),
-            doppelganger_ended: None,
-            gap: gap::begin(&config, start, &window, now),
-            is_gap_waiting: false,
-            gap_wait: None,
-            search: SearchProgress::default(),
-            sampled: BTreeMap::new(),
-            own_messages: OwnMessages::default(),
-            verifying: BTreeMap::new(),
-            brake: Brake::new(config.peers),
-            are_shares_contradicted: false,
+        let validators = config.validators.keys().copied().collect();
+        let node = Guarded { me: config.me, peers: config.peers, validators, nonce: config.nonce };
+
+        let mut engine = Engine {
+            guards: Guards::new(&node, start, &window, now),
             beacon: beacon_nodes::BeaconWatch::new(&config, &window),
             presence: Presence::new(config.peers, window.slot_ns()),
             announced: statuses::Announced::default(),
@@ -267,7 +227,6 @@ impl Engine {
             heads: Heads::default(),
             clocks: Clocks::default(),
             duties: Duties::default(),
-            has_withheld: false,
             connected: BTreeSet::new(),
             plural_readers: BTreeMap::new(),
             common: None,
@@ -276,8 +235,9 @@ impl Engine {
             jobs: BTreeMap::new(),
             next_job: 0,
             swept: Slot(0),
-            duplicated_peers: BTreeSet::new(),
-        }
+        };
+        engine.list_unchecked();
+        engine
     }
 
     /// Sets the next job ID, to replay a recording that begins in the middle of a run.
@@ -484,6 +444,7 @@ impl Engine {
             self.report_missed(duty, out);
         }
         self.abandon_jobs(out);
+        self.list_unchecked();
         self.sweep_rollback_check(out);
         self.sweep_evidence();
         for duty in self.duties.waiting(DutyState::is_agreeing) {
@@ -549,13 +510,13 @@ impl Engine {
 
     /// Returns the duty's consensus state, creating it on first use.
     fn agreement(&mut self, duty: Duty) -> &mut Agreement {
-        let Engine { duties, config, window, began, first_connected, rollback, doublings, .. } = self;
+        let Engine { duties, config, window, began, first_connected, guards, doublings, .. } = self;
         duties.state(duty).agreement.get_or_insert_with(|| {
             // A restarted node has forgotten its votes, and a second process of this node may be voting. In both cases a vote could
             // be an equivocation, so the node only observes the instance.
             let observes_until = rollback::observes_until(config.peers, *began, *first_connected, window);
             let is_too_late = window.slot_start(duty.slot) <= observes_until;
-            let is_observer = is_too_late || rollback.own_duplicates.forbids_signing();
+            let is_observer = is_too_late || guards.rollback.own_duplicates.forbids_signing();
             let role = if is_observer { Role::Observer } else { Role::Voter };
             let instance = config.rules.instance(duty, config.peers, role, window);
             let doublings = doublings.get(&duty.kind).copied().unwrap_or(0);

@@ -30,7 +30,7 @@
 //!
 //! Where to look:
 //!
-//! - `engine.rs` routes each input to its handler in `engine/`. Only `engine/gate.rs` decides whether this node may sign.
+//! - `engine.rs` routes each input to its handler in `engine/`. Only `guards.rs` decides whether this node may sign, and `engine/gate.rs` asks it.
 //! - `state.rs` holds one duty's state, which `duties.rs` creates and drops. Every timer is listed in `timers.rs` or `engine/timers.rs`.
 //! - `kinds/` has one file per kind of duty. To add a kind, see docs/develop/adding-a-duty.md.
 //! - `agreement.rs` holds one duty's consensus instance, and `validation.rs` decides which values are accepted.
@@ -60,6 +60,7 @@ mod duty;
 mod engine;
 mod event;
 mod gap;
+mod guards;
 mod held_payload;
 mod input;
 mod kinds;
@@ -86,21 +87,21 @@ mod sync_heads;
 mod timers;
 mod validation;
 mod value;
-pub mod waits;
 mod window;
 
 pub use agreement::{ConsensusRules, MOST_NAMED_BYTES, Protocol};
 pub use balances::Balances;
-pub use brake::{EvidenceReport, MOST_REPORTED_EVIDENCE, MOST_REPORTED_SLASHINGS};
+pub use brake::{Brake, EvidenceReport, MOST_REPORTED_EVIDENCE, MOST_REPORTED_SLASHINGS};
 pub use builder_setting::{BuilderSetting, BuilderStance};
 pub use client::{ClientQuery, ClientResponse, Submission};
 pub use clocks::ClockSample;
 pub use config::{Config, ValidatorConfig};
-pub use doppelganger::{DoppelgangerEnd, Liveness};
+pub use doppelganger::{DoppelgangerCheck, DoppelgangerEnd, Liveness};
 pub use duty::{Duty, DutyKind};
 pub use engine::{Engine, Holdings, OpenDuty};
 pub use event::{BrakeCauses, DutyFault, DutyReport, EngineEvent, SkipCause, Tally};
 pub use gap::GapWait;
+pub use guards::{Guarded, Guards, Holds, Unchecked};
 pub use input::{
     BeaconNodeId, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, HeadPayload, Input,
     JobId, PayloadMember, ProposerSlot, RequestId, SyncMember,
@@ -125,4 +126,4 @@ pub use value::{
     AggregateSet, AttesterDatum, AttesterSet, ConsensusMessage, Content, ContributionSet,
     PayloadAttestationSet, Value,
 };
-pub use window::heartbeat_ns;
+pub use window::{Window, heartbeat_ns};

@@ -46,7 +46,7 @@ impl StartState {
     }
 
     /// Returns the pending doppelganger check of a node that starts at `now` with these validators.
-    pub fn doppelganger_check(
+    pub(crate) fn doppelganger_check(
         &self,
         validators: impl IntoIterator<Item = GroupKey>,
         now: Time,

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use custody::CustodyHandle;
 use duty::{
-    ClientResponse, ConsensusMessage, Engine, Input, Output, PartialSet, PeerMemory, Reason, RequestId,
-    StartCheck, WatermarkQueryId,
+    ClientResponse, ConsensusMessage, Engine, Input, Output, PartialSet, PeerMemory, RequestId,
+    WatermarkQueryId,
 };
 use eth::SignedVoluntaryExit;
 use recording::Recorder;
@@ -97,9 +97,8 @@ pub(crate) struct Runtime {
     query: Option<(WatermarkQueryId, net::WatermarkResponder)>,
     next_query: u64,
     began: duty::Time,
-    withheld: Option<Reason>,
-    start_check: Option<StartCheck>,
-    is_checking_for_doppelgangers: bool,
+    /// What the status shows.
+    holds: duty::Holds,
     gathers_proofs: bool,
     /// This node's own consensus messages, which the engine receives like those of peers.
     own_messages: VecDeque<ConsensusMessage>,
@@ -117,8 +116,6 @@ pub(crate) struct Runtime {
     peer_fault_logged: BTreeMap<qbft::PeerIndex, Instant>,
     /// The peers that have announced on their current connection that they are shutting down.
     leaving_peers: BTreeSet<qbft::PeerIndex>,
-    /// The barred validators that have been logged.
-    barred: BTreeSet<cluster::GroupKey>,
     /// Voluntary exits with this node's partial signature, loaded from disk at startup. Each is resubmitted to the duty engine once its
     /// validator has been found on the chain.
     stored_exits: Vec<SignedVoluntaryExit>,
@@ -140,16 +137,13 @@ impl Runtime {
         Runtime {
             began: parts.clock.now(),
             published: telemetry::event_log::PublishedLog::new(parts.engine.threshold()),
-            is_checking_for_doppelgangers: parts.engine.is_checking_for_doppelgangers(),
-            barred: parts.engine.barred(),
+            holds: duty::Holds::default(),
             parts,
             gathers_proofs: false,
             waiting: BTreeMap::new(),
             next_request: 0,
             query: None,
             next_query: 0,
-            withheld: None,
-            start_check: None,
             own_messages: VecDeque::new(),
             results,
             result_sender,
@@ -262,7 +256,7 @@ impl Runtime {
             self.feed_engine(None, Input::Consensus { from: self.parts.me, message }, &mut outputs);
         }
         self.note_slot();
-        self.note_withheld();
+        self.note_holds();
         self.note_clock();
     }
 

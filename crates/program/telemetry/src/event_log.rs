@@ -44,10 +44,9 @@ pub fn log(
         round.number() <= INFO_ROUNDS && leader.is_none_or(&is_connected)
     };
     match event {
-        EngineEvent::LedgerBehind { .. }
-        | EngineEvent::DoppelgangerFound { .. }
-        | EngineEvent::DoppelgangerCheckEnded(_)
-            if status.lock().is_restored =>
+        EngineEvent::LedgerBehind { .. } if status.lock().was_restored => rollback::log_after_restore(event),
+        EngineEvent::DoppelgangerFound { .. } | EngineEvent::DoppelgangerCheckEnded(_)
+            if status.lock().holds.is_restored =>
         {
             rollback::log_after_restore(event);
         }

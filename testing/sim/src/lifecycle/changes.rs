@@ -65,8 +65,9 @@ impl World {
             operators.iter().copied().filter(|operator| *operator != newcomer).collect();
         let Some(machines) = self.ready(&staying).filter(|_| next <= MOST_LOCKS) else { return Vec::new() };
         // A joining operator has no list of unchecked validators.
-        let is_checking =
-            |at: &usize| self.machines[*at].process.iter().any(|process| process.check.is_some());
+        let is_checking = |at: &usize| {
+            self.machines[*at].process.iter().any(|process| process.guards.doppelganger.is_some())
+        };
         if operators.contains(&newcomer) && machines.iter().any(is_checking) {
             return Vec::new();
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::{DutyKind, StartState, waits};
+use duty::{DutyKind, Guarded, Guards, StartState};
 use eth::{Epoch, Root};
 use qbft::{PeerIndex, Time};
 use reconfiguration::lifecycle::Operator;
@@ -10,7 +10,7 @@ use slashing::Kind;
 
 use super::disk::hash;
 use super::other_clients::key;
-use super::world::{Deed, Flaw, Machine, Process, World};
+use super::world::{Deed, Flaw, Machine, World};
 use crate::world::fake;
 
 /// The operators that have signed in an epoch, by side and shares.
@@ -71,15 +71,17 @@ impl World {
             .filter_map(|peer| {
                 Some((
                     self.locks[own.disk.lock].position(peer.disk.operator)?,
-                    peer.process.as_ref()?.brake.report(),
+                    peer.process.as_ref()?.guards.brake.report(),
                 ))
             })
             .collect();
         let shown =
             self.slashed.iter().filter(|(_, until)| **until >= self.epoch).map(|(index, _)| *index).collect();
         let Some(process) = &mut self.machines[at].process else { return };
-        process.brake.see(shown, now);
-        reports.into_iter().for_each(|(peer, report)| _ = process.brake.record_report(peer, report, now));
+        process.guards.brake.see(shown, now);
+        reports
+            .into_iter()
+            .for_each(|(peer, report)| _ = process.guards.brake.record_report(peer, report, now));
     }
 
     /// Returns whether the node has attested, and whether it has signed a sync committee message.
@@ -88,8 +90,8 @@ impl World {
         let Some(process) = machine.process.as_ref().filter(|_| machine.signs_from <= self.epoch) else {
             return (false, false);
         };
-        let is_halted = process.brake.is_engaged() || process.is_contradicted;
-        if !is_halted && !process.waits_after_restore() && !machine.is_failing {
+        let is_stopped = process.guards.stops_all().is_some();
+        if !is_stopped && !machine.is_failing {
             machine.disk.signer.sign(Epoch(self.epoch.0 - 1), self.epoch);
             // The rollback check is over once the node signs.
             machine.disk.is_after_charon = false;
@@ -97,8 +99,8 @@ impl World {
         }
         let attests = machine.disk.signer.has_signed((Kind::Attestation, self.epoch));
         let proposes = machine.disk.signer.has_signed((Kind::Block, self.epoch));
-        let restore_wait = process.check.as_ref().filter(|check| check.is_restored());
-        let shows_life = waits::holds_back(&process.brake, restore_wait, DutyKind::SyncMessage).is_none();
+        let mut keys = self.locks[machine.disk.lock].validators.iter().copied().map(key);
+        let shows_life = keys.any(|key| process.guards.holds_back(DutyKind::SyncMessage, &key).is_none());
         self.deeds.extend(attests.then_some(Deed::Attested(at)));
         if attests || proposes {
             self.trace(at, "sign", &[attests.into(), proposes.into()]);
@@ -122,7 +124,8 @@ impl World {
             .filter_map(|(operator, validators)| Some((lock.position(operator)?, validators)))
             .collect();
 
-        let Some(Process { check: Some(check), .. }) = &mut self.machines[at].process else { return };
+        let Some(process) = &mut self.machines[at].process else { return };
+        let Some(check) = &mut process.guards.doppelganger else { return };
         let faults = qbft::faults(lock.operators.len());
         for (peer, validators) in signed {
             validators.iter().for_each(|validator| {
@@ -143,7 +146,7 @@ impl World {
         let disk = &self.machines[at].disk;
         let lock = &self.locks[disk.lock];
         let mut do_peers_sign = false;
-        if let Some(check) = &mut process.check {
+        if let Some(check) = &mut process.guards.doppelganger {
             let peers = attesters
                 .iter()
                 .filter(|operator| **operator != disk.operator)
@@ -175,14 +178,15 @@ impl World {
     /// Writes the progress of a node's doppelganger check to its disk, and ends a check that is over.
     fn store_check(&mut self, at: usize) {
         let Machine { disk, process: Some(process), is_failing, .. } = &mut self.machines[at] else { return };
-        let Some(check) = &mut process.check else { return };
+        let Some(check) = &mut process.guards.doppelganger else { return };
         let unchecked: BTreeSet<_> = check.unchecked().collect();
 
         process.was_barred.extend(check.barred());
         if self.flaw == Some(Flaw::ForgetsHandover) && check.barred().next().is_some() {
             let now = Time(self.spec.slot_start_ns(self.spec.first_slot(self.epoch)));
             let start = StartState { doppelganger_epochs: 2, ..StartState::default() };
-            *check = start.doppelganger_check(unchecked.clone(), now, &self.window).expect("not zero epochs");
+            let node = Guarded { me: PeerIndex(0), peers: 1, validators: unchecked.clone(), nonce: [0; 16] };
+            *check = Guards::new(&node, &start, &self.window, now).doppelganger.expect("not zero epochs");
         }
         if !*is_failing {
             disk.is_restored = false;
@@ -190,7 +194,7 @@ impl World {
             disk.unchecked = disk.are_keys_watched.then_some(unchecked);
             disk.barred = check.barred().collect();
         }
-        process.check.take_if(|check| check.is_over());
+        process.guards.doppelganger.take_if(|check| check.is_over());
     }
 
     fn end_restore_wait(

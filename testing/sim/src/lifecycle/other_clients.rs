@@ -35,9 +35,11 @@ impl World {
 
     /// The validators that this machine's doppelganger check lets it sign for.
     pub(super) fn cleared(&self, machine: &Machine) -> BTreeSet<usize> {
-        let check = machine.process.as_ref().and_then(|process| process.check.as_ref());
+        let is_held = |key| {
+            machine.process.as_ref().is_some_and(|process| process.guards.check_holding(&key).is_some())
+        };
         let validators = self.locks[machine.disk.lock].validators.iter().copied();
-        validators.filter(|validator| check.is_none_or(|check| !check.holds(&key(*validator)))).collect()
+        validators.filter(|validator| !is_held(key(*validator))).collect()
     }
 
     /// Records which validators are live in this epoch, and checks that none has two signers. `attested` are the machines that have

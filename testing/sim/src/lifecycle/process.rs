@@ -36,7 +36,7 @@ impl World {
         }
         let machine = &mut self.machines[at];
         let Some(process) = machine.process.as_mut().filter(|_| !machine.is_failing) else { return };
-        machine.disk.past.braked.extend(process.brake.record().open());
+        machine.disk.past.braked.extend(process.guards.brake.record().open());
         if let Some(last) = process.expiry.take() {
             self.counts.replacements += u64::from(machine.disk.signer.promised().is_none());
             machine.disk.signer.expire(last);
@@ -59,7 +59,7 @@ impl World {
         let confirming = self.confirming_disks(at);
         let machine = &mut self.machines[at];
         let process = machine.process.as_mut()?;
-        let Process { lifecycle, proofs, brake, .. } = process;
+        let Process { lifecycle, proofs, guards, .. } = process;
         let step = lifecycle.step(&Facts {
             now,
             unix_s: now.0.unsigned_abs() / 1_000_000_000,
@@ -69,7 +69,7 @@ impl World {
             is_idle: false,
             proposals: &Default::default(),
             attestations: &Default::default(),
-            brake: brake.record(),
+            brake: guards.brake.record(),
             leaves_after: machine.disk.leaves_after,
         });
         process.shares = step.findings.shares.clone();
@@ -183,20 +183,20 @@ impl World {
                     self.flaw,
                     Some(Flaw::OnlyFetches | Flaw::IgnoresOtherShares | Flaw::TrustsQuietChain)
                 );
-                process.is_contradicted = is_contradicted && is_obeyed;
+                process.guards.are_shares_contradicted = is_contradicted && is_obeyed;
             }
             Action::PassDoubtedPeers(peers) => {
-                if let Some(check) = &mut process.check {
+                if let Some(check) = &mut process.guards.doppelganger {
                     check.doubt_peers(peers);
                 }
             }
             Action::PassSharesConfirmed(are_confirmed) => {
-                if let Some(check) = &mut process.check {
+                if let Some(check) = &mut process.guards.doppelganger {
                     check.confirm_shares(are_confirmed || self.flaw == Some(Flaw::TrustsQuietChain));
                 }
             }
             Action::VerifyNext => process.is_next_verified = true,
-            Action::PassBrake(stored) => _ = process.brake.remember(stored),
+            Action::PassBrake(stored) => _ = process.guards.brake.remember(stored),
             Action::Keys(KeyAction::Expire(_)) if self.flaw == Some(Flaw::TrustsQuietChain) => {}
             Action::Keys(KeyAction::Expire(last)) => {
                 process.expiry = Some(process.expiry.map_or(last, |known| known.min(last)))

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::StartState;
-use duty::waits::Brake;
+use duty::{Guarded, Guards, StartState};
 use eth::Epoch;
 use reconfiguration::Replacement;
 use reconfiguration::lifecycle::{Lifecycle, SharesState};
@@ -89,8 +88,6 @@ impl World {
         let disk = &self.machines[at].disk;
         let lock = &self.locks[disk.lock];
         let me = lock.position(disk.operator).expect("a node is in its lock");
-        let mut brake = Brake::new(lock.operators.len());
-        brake.remember(disk.brake.clone());
 
         let start = StartState {
             trusts_ledger: precautions.trusts_ledger,
@@ -101,21 +98,21 @@ impl World {
             are_shares_confirmed: self.flaw == Some(Flaw::TrustsQuietChain),
             ..StartState::default()
         };
-        let keys = lock.validators.iter().copied().map(key);
-        let check = start.doppelganger_check(keys, self.begin_of(self.epoch), &self.window);
+        let validators = lock.validators.iter().copied().map(key).collect();
+        let node = Guarded { me, peers: lock.operators.len(), validators, nonce: [0; 16] };
+        let mut guards = Guards::new(&node, &start, &self.window, self.begin_of(self.epoch));
+        guards.brake.remember(disk.brake.clone());
 
         Process {
             lifecycle: Lifecycle::new(me, lock.own.clone(), self.spec.clone(), precautions.is_restored),
             proofs: self.stored_proofs(disk),
-            brake,
-            check,
+            guards,
             was_barred: BTreeSet::new(),
             expiry: None,
             is_next_verified: false,
             has_bundle_at_peer: false,
             confirming: Vec::new(),
             shares: SharesState::Current,
-            is_contradicted: false,
             attested: BTreeMap::new(),
         }
     }

@@ -5,7 +5,7 @@ use std::mem::Discriminant;
 use std::sync::LazyLock;
 
 use cluster::{GroupKey, NodeKey, NodePublicKey};
-use duty::waits::{Brake, DoppelgangerCheck, Window};
+use duty::{Guards, Window};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, ValidatorIndex, Version};
 use qbft::{PeerIndex, Time};
 use reconfiguration::lifecycle::{Fix, Lifecycle, OwnLock, SharesState};
@@ -140,8 +140,7 @@ pub(super) struct Machine {
 pub(super) struct Process {
     pub(super) lifecycle: Lifecycle,
     pub(super) proofs: ReplacementProofs,
-    pub(super) brake: Brake,
-    pub(super) check: Option<DoppelgangerCheck>,
+    pub(super) guards: Guards,
     /// The validators that this process has barred. Only the checker reads it.
     pub(super) was_barred: BTreeSet<GroupKey>,
     /// The end that the ledger stores as soon as the disk allows it.
@@ -151,15 +150,13 @@ pub(super) struct Process {
     /// The other operators that ran this node's lock at its last step, each with the number of its disk.
     pub(super) confirming: Vec<(usize, usize)>,
     pub(super) shares: SharesState,
-    /// Whether the engine has been notified that peers contradict this node's key shares.
-    pub(super) is_contradicted: bool,
     /// The latest epoch in which each operator has attested with this node's shares.
     pub(super) attested: BTreeMap<usize, Epoch>,
 }
 
 impl Process {
     pub(super) fn waits_after_restore(&self) -> bool {
-        self.check.as_ref().is_some_and(DoppelgangerCheck::is_restored)
+        self.guards.waits_after_restore()
     }
 }
 

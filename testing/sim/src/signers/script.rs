@@ -6,14 +6,16 @@ use duty::ConsensusRules;
 
 use crate::byzantine::Liar;
 use crate::faults::Fault;
-use crate::world::Settings;
 use crate::world::beacon::BlockReading;
 use crate::world::fake::Random;
+use crate::world::{Settings, SplitKeys};
 
 /// Short epochs let a world live through several gaps.
 pub(super) const SLOTS_PER_EPOCH: u64 = 4;
 
 const EPOCHS: u64 = 11;
+
+const SPLIT_KEYS: SplitKeys = SplitKeys { quiet_epochs: 2, other_client_until: None };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
@@ -21,6 +23,10 @@ pub enum Kind {
     /// The validators have moved to other machines or key shares, and the world's nodes start again later.
     OutdatedGroup,
     FullKeyClient,
+    /// Like `NoSecondSigner`, but with split keys whose client has stopped in time, or with operators who restore backups.
+    Checked,
+    /// The keys were split, and their client goes on, has a long outage, and returns.
+    PreviousClient,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +35,8 @@ pub(super) enum Action {
     BlockReading(usize, BlockReading),
     InclusionDelay(Option<u64>),
     SecondSigner(bool),
+    RestoreWithCommand(usize),
+    ReleaseBars(usize),
     SwitchShares { node: usize, has_new_shares: bool },
 }
 
@@ -69,6 +77,8 @@ impl Script {
             Kind::NoSecondSigner => script.draw_faults(&mut random),
             Kind::OutdatedGroup => script.draw_outdated_group(&mut random),
             Kind::FullKeyClient => script.draw_full_key_client(&mut random),
+            Kind::Checked => script.draw_checks(&mut random),
+            Kind::PreviousClient => script.draw_previous_client(&mut random),
         }
         script
     }
@@ -247,6 +257,58 @@ impl Script {
         self.actions.push((start, Action::SecondSigner(true)));
         (self.silent_from, self.must_brake) = (start + 2 * SLOTS_PER_EPOCH + 1, true);
         self.end = self.silent_from + 2 * SLOTS_PER_EPOCH;
+    }
+
+    fn draw_checks(&mut self, random: &mut Random) {
+        self.draw_faults(random);
+        self.settings.split_keys = random.one_in(2).then_some(SPLIT_KEYS);
+
+        let Range { start, end } = self.period(random);
+        let restored = [1, 1, 2, self.settings.nodes][random.below(4)];
+        self.fault(start, 0..restored, Fault::Backup);
+        self.restore(end, 0..restored);
+    }
+
+    fn draw_previous_client(&mut self, random: &mut Random) {
+        let nodes = self.settings.nodes;
+        self.draw_liars(random);
+        self.settings.split_keys = Some(SPLIT_KEYS);
+        if random.one_in(4) {
+            self.fault(random.between(4, 12) as u64, 0..1, Fault::LosesFinality);
+        }
+
+        let outage = 3 * SLOTS_PER_EPOCH + random.below(4) as u64;
+        let [returns, stops] = [6, 8].map(|epochs| outage + epochs * SLOTS_PER_EPOCH);
+        for (slot, is_running) in [(0, true), (outage, false), (returns, true), (stops, false)] {
+            self.actions.push((slot, Action::SecondSigner(is_running)));
+        }
+
+        // A bar must survive a restart and a backup.
+        let (at, restarted) = (outage + random.between(1, 4) as u64, 0..random.below(nodes + 1));
+        if random.one_in(2) {
+            self.fault(at, restarted.clone(), Fault::Crash);
+            self.fault(at, restarted, Fault::Start);
+        } else {
+            self.fault(at, restarted.clone(), Fault::Backup);
+            self.restore(at, restarted);
+        }
+
+        self.actions.extend((0..nodes).map(|node| (stops + 2, Action::ReleaseBars(node))));
+        self.silent_from = 0;
+        self.end = stops + 7 * SLOTS_PER_EPOCH;
+    }
+
+    pub(super) fn released_in(&self) -> Option<u64> {
+        self.actions
+            .iter()
+            .find(|(_, action)| matches!(action, Action::ReleaseBars(_)))
+            .map(|(slot, _)| *slot)
+    }
+
+    fn restore(&mut self, slot: u64, nodes: Range<usize>) {
+        self.fault(slot, nodes.clone(), Fault::Crash);
+        self.actions.extend(nodes.clone().map(|node| (slot, Action::RestoreWithCommand(node))));
+        self.fault(slot, nodes, Fault::Start);
     }
 
     /// Draws a period of up to five epochs that ends at least two epochs before the world.

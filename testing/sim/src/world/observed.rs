@@ -110,7 +110,7 @@ impl World {
     /// Whether a node started with too few peers that had been there for long: it votes from the next epoch on.
     pub fn has_waiting_node(&self) -> bool {
         let mut engines = self.nodes.iter().filter_map(|node| node.engine.as_ref());
-        engines.any(|engine| engine.withholds().is_some())
+        engines.any(|engine| engine.holds().withholds().is_some())
     }
 
     /// Whether the validator voted in another slot of the epoch, while nodes knew other duties. It cannot vote again.

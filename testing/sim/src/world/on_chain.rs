@@ -81,6 +81,7 @@ impl World {
     /// Lets the second signer do the slot's duties, and plans the nodes' inclusion checks.
     pub(super) fn chain_begins_slot(&mut self, slot: Slot) {
         self.schedule(self.now.plus_ms(READ_MS), Event::ReadBlock(slot));
+        self.confirm_restored_shares();
         if !self.on_chain.has_second_signer {
             return;
         }

@@ -52,8 +52,8 @@ impl World {
             Output::VerifySighting { sighting, key, evidence } => {
                 self.verify_sighting(node, &sighting, key, evidence)
             }
-            Output::StoreUnchecked(validators) => self.nodes[node].unchecked = validators,
-            Output::DeleteMarker(Marker::Doppelganger) => self.nodes[node].unchecked.clear(),
+            Output::StoreUnchecked(validators) => self.store_unchecked(node, validators),
+            Output::DeleteMarker(Marker::Doppelganger) => self.store_unchecked(node, Default::default()),
             // No ledger of a world began after a Charon node, and a restarted node goes without the stored proofs.
             Output::DeleteMarker(Marker::AfterCharon) | Output::StoreSelections { .. } => {}
             Output::StoreBrake(record) => self.store_brake(node, record),

@@ -77,7 +77,7 @@ impl World {
         else {
             return;
         };
-        if engine.withholds().is_some() {
+        if engine.holds().withholds().is_some() {
             return;
         }
         let me = self.peer(node);

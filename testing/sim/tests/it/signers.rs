@@ -23,3 +23,13 @@ fn an_outdated_group_stays_silent_and_brakes_but_only_if_it_watches_the_chain() 
 fn a_client_with_the_full_keys_engages_the_brake_but_only_if_the_nodes_watch_the_chain() {
     assert_passes(Kind::FullKeyClient, test_sweep::length(3, 100));
 }
+
+#[test]
+fn split_keys_and_restored_backups_bar_no_validator_without_a_second_signer() {
+    assert_passes(Kind::Checked, test_sweep::length(4, 500));
+}
+
+#[test]
+fn a_bar_outlasts_the_previous_clients_outage_and_ends_with_its_release() {
+    assert_passes(Kind::PreviousClient, test_sweep::length(3, 100));
+}

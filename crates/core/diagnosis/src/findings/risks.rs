@@ -3,6 +3,7 @@
 
 use cluster::words::count;
 
+use crate::explanation::first_keys;
 use crate::facts::Facts;
 use crate::risk::{LITTLE_SPACE, Risk, StoredFile, TOO_LITTLE_SPACE};
 use crate::status::{Finding, Level, Subject};
@@ -33,12 +34,21 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
     let check_directory =
         "Check the free space and permissions of the data directory. The log shows the error.";
     match risk {
-        Risk::OtherClient => with(
-            "Another validator client is attesting with the full validator keys",
-            "This node will not sign for those validators, because that would get them slashed.",
-            "If the validators were handed over, run `phalanx suggest remove-validators`. Otherwise stop that client permanently, \
+        Risk::OtherClient => {
+            let finding = with(
+                "Another validator client has attested with the full validator keys",
+                "This node will not sign for those validators, because that would get them slashed.",
+                "If the validators were handed over, run `phalanx suggest remove-validators`. Otherwise stop that client permanently, \
              delete the keys from it, and run `phalanx slashing resume --second-signer`.",
-        ),
+            );
+            if facts.unchecked.barred.is_empty() {
+                return finding;
+            }
+            finding.because(&format!(
+                "another validator client has attested for {}",
+                first_keys(facts.unchecked.barred.iter())
+            ))
+        }
         Risk::SecondSigner => {
             let finding = with(
                 "Something else is signing with the validator keys",

@@ -60,11 +60,12 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
 
 /// A check that has found another client is a problem instead.
 fn doppelganger_check(facts: &Facts) -> Option<Finding> {
-    if facts.unchecked_attesters == 0 || facts.risks.contains(&Risk::OtherClient) {
+    let held = facts.unchecked.active_beside_others;
+    if held == 0 || facts.risks.contains(&Risk::OtherClient) {
         return None;
     }
 
-    let title = format!("Doppelganger check for {}", count(facts.unchecked_attesters, "validator"));
+    let title = format!("Doppelganger check for {}", count(held, "validator"));
     let consequence = "This node does not sign for them until their check has passed.";
     let step = "Keep their previous validator client stopped. The check ends by itself.";
     Some(Finding::new(Subject::DoppelgangerCheck, Level::Poor, &title, consequence, step))

@@ -19,7 +19,7 @@ const FAR_BEHIND_SLOTS: u64 = 320;
 impl Observations {
     /// Returns `Readiness::Ready` if the node can do its duties now, or else the reason why it cannot.
     pub fn readiness(&self, now: Time, spec: &Spec) -> Readiness {
-        self.assess_readiness(self.withheld == Some(Reason::LedgerUnwitnessed), now, spec)
+        self.assess_readiness(self.holds.withholds() == Some(Reason::LedgerUnwitnessed), now, spec)
     }
 
     /// Returns whether the node could perform the duties of all the cluster's validators if they were deposited now. `validators` is their
@@ -32,7 +32,7 @@ impl Observations {
     /// Returns `None` if nothing is known to be wrong, but an external validator client does the signing. The node cannot check that client
     /// until a validator is active.
     pub fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
-        let may_wait_for_ever = self.start_check.is_some_and(|check| !check.is_time_confirmed);
+        let may_wait_for_ever = self.holds.rollback_check.is_some_and(|check| !check.is_time_confirmed);
         if !self.assess_readiness(may_wait_for_ever, now, spec).is_ready() || self.lacks_signer() {
             return Some(false);
         }
@@ -62,7 +62,7 @@ impl Observations {
         let has_duties = self.history.validators.iter().any(|it| it.is_active || it.has_activated(epoch));
         let awaits_signature = has_duties && !self.has_signed && self.lacks_own_share(validators);
 
-        let is_limited = self.start_check.is_some_and(|check| {
+        let is_limited = self.holds.rollback_check.is_some_and(|check| {
             let local = self.beacon_overview.iter().flat_map(|overview| &overview.local);
             let source = local.filter_map(|own| own.report.checkpoints).map(|seen| seen.source.epoch).max();
             // The engine finds out that the chain has justified too little only when it withholds an attestation.
@@ -158,7 +158,7 @@ impl Observations {
             self.connected.len() < self.needed && now.0 - self.quorum_at.0 > PEERLESS_SLOTS * slot_ns;
         if self.last_epoch.is_some_and(|last| epoch > last) || self.are_shares_replaced {
             Readiness::SharesExpired
-        } else if self.withheld == Some(Reason::Brake) {
+        } else if self.holds.withholds() == Some(Reason::Brake) {
             Readiness::Brake
         } else if spec.check_known(epoch).is_err() {
             Readiness::ForkUnknown
@@ -174,11 +174,11 @@ impl Observations {
             Readiness::DutiesUnknown
         } else if lacks_peers {
             Readiness::TooFewPeers
-        } else if self.withheld == Some(Reason::RunTwice) {
+        } else if self.holds.withholds() == Some(Reason::RunTwice) {
             Readiness::RunsTwice
         } else if is_unwitnessed {
             Readiness::LedgerUnwitnessed
-        } else if self.is_checking_for_doppelgangers || self.gap_wait.is_some() {
+        } else if self.holds.is_checking_all() || self.holds.gap.is_some() {
             Readiness::DoppelgangerCheck
         } else if now.0 - self.client_seen_at.0 > 2 * epoch_ns {
             Readiness::ValidatorClientSilent

@@ -141,7 +141,7 @@ fn the_start_limits_count_before_the_engine_has_withheld_anything() {
 
         let mut observed = Observations { beacon_overview: Some(overview.into()), ..started() };
         OWN_KEYSTORE(&mut observed);
-        observed.start_check = Some(StartCheck {
+        observed.holds.rollback_check = Some(duty::StartCheck {
             response_count: 0,
             needed: 2,
             is_time_confirmed: true,

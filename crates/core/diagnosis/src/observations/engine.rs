@@ -69,20 +69,17 @@ impl Observations {
             EngineEvent::ExitSigned(key, share, duty) => {
                 self.exits.signed(*key, share.number(), spec.epoch_of(duty.slot))
             }
-            EngineEvent::Brake(causes) => {
-                if !causes.evidence.is_empty() || causes.is_empty() {
-                    self.note_risk(Risk::SecondSigner, false);
-                }
-                self.brake.clone_from(causes);
+            EngineEvent::Brake(causes) if !causes.evidence.is_empty() || causes.is_empty() => {
+                self.note_risk(Risk::SecondSigner, false)
             }
             // An attestation that this node has merely not signed may be from its peers.
             EngineEvent::EvidenceFound(evidence)
-                if evidence.kind != EvidenceKind::ForeignAttestation && self.brake.evidence.is_empty() =>
+                if evidence.kind != EvidenceKind::ForeignAttestation
+                    && self.holds.brake.evidence.is_empty() =>
             {
                 self.evidence = Some(*evidence);
                 self.note_risk_until(Risk::SecondSigner, now.plus_ms(EVIDENCE_SHOWN_MS));
             }
-            EngineEvent::GapWait(wait) => self.gap_wait = *wait,
             EngineEvent::Protocol(protocol) => self.protocol = Some(protocol.clone()),
             EngineEvent::BeaconNodes(overview) => self.beacon_overview = Some(Arc::clone(overview)),
             // The later of two nodes is not ready, and that has a finding of its own.
@@ -94,7 +91,7 @@ impl Observations {
             }
             EngineEvent::PeerRunsOnce(peer) => self.note_risk(Risk::PeerRunsTwice(peer.0.into()), false),
             // After a restore, the attestations on the chain are usually the cluster's own.
-            EngineEvent::DoppelgangerFound { .. } if !self.is_restored => {
+            EngineEvent::DoppelgangerFound { .. } if !self.holds.is_restored => {
                 self.note_risk_until(Risk::OtherClient, end)
             }
             EngineEvent::DoppelgangerCheckEnded(_) => {

@@ -50,13 +50,15 @@ fn a_node_without_requests_of_a_validator_client_is_not_ready() {
 #[test]
 fn a_node_that_may_not_sign_is_not_ready() {
     let mut status = Observations::new(0, slots(0));
-    for (why, readiness) in [
-        (Some(Reason::LedgerUnwitnessed), Readiness::LedgerUnwitnessed),
-        (Some(Reason::RunTwice), Readiness::RunsTwice),
-        (Some(Reason::Brake), Readiness::Brake),
-        (None, Readiness::Ready),
+    let brake = duty::BrakeCauses { slashed: vec![eth::ValidatorIndex(1)], evidence: Vec::new() };
+    for (holds, readiness) in [
+        (Holds { is_ledger_unwitnessed: true, ..Holds::default() }, Readiness::LedgerUnwitnessed),
+        (Holds { runs_twice: true, ..Holds::default() }, Readiness::RunsTwice),
+        (Holds { is_restored: true, ..Holds::default() }, Readiness::DoppelgangerCheck),
+        (Holds { brake, runs_twice: true, ..Holds::default() }, Readiness::Brake),
+        (Holds::default(), Readiness::Ready),
     ] {
-        status.withheld = why;
+        status.set_holds(holds);
         assert_eq!(status.readiness(slots(0), &spec()), readiness);
     }
 }
@@ -182,10 +184,10 @@ fn a_node_that_signs_itself_is_able_only_with_all_key_shares() {
 #[test]
 fn a_node_that_has_just_started_is_able_as_soon_as_its_wait_has_an_end() {
     let mut status = Observations::new(0, Time(0));
-    status.withheld = Some(Reason::LedgerUnwitnessed);
+    status.holds.is_ledger_unwitnessed = true;
     for is_time_confirmed in [false, true] {
         let (blocks_from, votes_from, all_from) = (Slot(1), Epoch(1), Epoch(2));
-        status.start_check = Some(StartCheck {
+        status.holds.rollback_check = Some(duty::StartCheck {
             response_count: 0,
             needed: 2,
             is_time_confirmed,
@@ -195,7 +197,7 @@ fn a_node_that_has_just_started_is_able_as_soon_as_its_wait_has_an_end() {
         });
         assert_eq!(status.is_able(Time(0), &spec(), 1), (!is_time_confirmed).then_some(false));
     }
-    status.is_checking_for_doppelgangers = true;
+    status.holds.unchecked.are_all = true;
     assert_eq!(status.is_able(Time(0), &spec(), 1), Some(false), "the wait hides no other problem");
 }
 
@@ -260,7 +262,7 @@ fn a_missing_key_share_counts_at_once_if_no_validator_client_can_have_it() {
 
 #[test]
 fn the_operator_reads_what_is_waited_for_and_until_when() {
-    let check = StartCheck {
+    let check = duty::StartCheck {
         response_count: 0,
         needed: 2,
         is_time_confirmed: false,
@@ -270,11 +272,12 @@ fn the_operator_reads_what_is_waited_for_and_until_when() {
     };
     let text = rollback_check(&check).text();
     assert!(text.contains("0 of 2 responses") && text.contains("confirm the current time"), "{text}");
-    let text = rollback_check(&StartCheck { response_count: 1, is_time_confirmed: true, ..check }).text();
+    let text =
+        rollback_check(&duty::StartCheck { response_count: 1, is_time_confirmed: true, ..check }).text();
     for part in ["1 of 2 responses", "slot 100", "epoch 4", "epoch 5"] {
         assert!(text.contains(part), "{text}");
     }
-    let text = rollback_check(&StartCheck {
+    let text = rollback_check(&duty::StartCheck {
         response_count: 3,
         is_time_confirmed: true,
         all_from: Epoch(4),

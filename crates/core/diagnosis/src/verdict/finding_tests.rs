@@ -139,7 +139,10 @@ fn a_gas_limit_off_the_schedule_is_a_finding_of_its_own() {
 
 #[test]
 fn validators_under_the_doppelganger_check_are_shown_but_are_no_problem() {
-    let verdict = diagnose(&Facts { unchecked_attesters: 2, ..healthy(4) });
+    let verdict = diagnose(&Facts {
+        unchecked: duty::Unchecked { active_beside_others: 2, ..Default::default() },
+        ..healthy(4)
+    });
     let titles = Vec::from_iter(verdict.to_do().map(|finding| finding.title.as_str()));
     assert_eq!((titles, verdict.level), (vec!["Doppelganger check for 2 validators"], Level::Good));
 }
@@ -387,4 +390,19 @@ fn a_readiness_that_is_not_verified_has_a_reason_and_a_next_step() {
         help(|facts| facts.fork_gaps = vec![Gap::ClientSilent]),
         Some(Gap::ClientSilent.advice().sentences())
     );
+}
+
+#[test]
+fn a_bar_names_its_validators() {
+    let key = cluster::GroupKey(eth::PublicKeyBytes([0xab; 48]));
+    let mut observed = crate::Observations::new(0, duty::Time(0));
+    let unchecked = duty::Unchecked { barred: std::sync::Arc::new([key].into()), ..Default::default() };
+    observed.set_holds(duty::Holds { unchecked: unchecked.clone(), ..Default::default() });
+
+    let risks = observed.risks_at(duty::Time(i64::MAX)).into_iter().collect();
+    let verdict = diagnose(&Facts { risks, unchecked, ..healthy(4) });
+    assert!(verdict.problems[0].cause.contains(&key.to_string()), "{verdict:?}");
+
+    observed.set_holds(duty::Holds::default());
+    assert!(observed.risks_at(duty::Time(0)).is_empty());
 }

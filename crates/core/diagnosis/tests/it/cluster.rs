@@ -129,10 +129,8 @@ impl Observer for Processes {
                 observed.beacon = best_beacon_node(overview);
             }
         }
-        observed.withheld = engine.withholds();
-        observed.start_check = engine.start_check();
+        observed.set_holds(engine.holds());
         observed.is_clock_wrong = engine.is_clock_wrong();
-        observed.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers();
     }
 }
 

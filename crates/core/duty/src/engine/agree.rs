@@ -479,7 +479,7 @@ impl Engine {
 
     pub(super) fn handle_peer_disconnected(&mut self, peer: PeerIndex, out: &mut Vec<Output>) {
         self.connected.remove(&peer);
-        self.rollback.trust.note_disconnect(peer);
+        self.guards.rollback.trust.note_disconnect(peer);
         self.clocks.forget(peer);
         self.beacon.cluster.disconnect(peer);
         self.presence.disconnect(peer, self.now);

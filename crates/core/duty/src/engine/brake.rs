@@ -1,5 +1,5 @@
-//! Exchanges slashings and evidence of a second signer with the peers, and passes them to the [brake](crate::brake). The checks that then
-//! block signing are in the `gate` module.
+//! Exchanges slashings and evidence of a second signer with the peers, and passes them to the [brake](crate::brake). The rules that then
+//! block signing are in [`guards`](crate::guards).
 
 use std::collections::BTreeSet;
 
@@ -7,11 +7,11 @@ use eth::ValidatorIndex;
 use qbft::PeerIndex;
 
 use super::Engine;
-use crate::{BrakeCauses, BrakeRecord, EngineEvent, Evidence, EvidenceReport, Output, PeerMessage, To};
+use crate::{BrakeRecord, EngineEvent, Evidence, EvidenceReport, Output, PeerMessage, To};
 
 impl Engine {
     pub(super) fn handle_seen_slashings(&mut self, slashed: BTreeSet<ValidatorIndex>, out: &mut Vec<Output>) {
-        let has_changed = self.brake.see(slashed, self.now);
+        let has_changed = self.guards.brake.see(slashed, self.now);
         if has_changed {
             self.store_and_report_brake(out);
         }
@@ -24,14 +24,14 @@ impl Engine {
         slashed: BTreeSet<ValidatorIndex>,
         out: &mut Vec<Output>,
     ) {
-        let has_changed = self.brake.record_report(from, slashed, self.now);
+        let has_changed = self.guards.brake.record_report(from, slashed, self.now);
         if has_changed {
             self.store_and_report_brake(out);
         }
     }
 
     pub(super) fn handle_own_evidence(&mut self, evidence: Evidence, out: &mut Vec<Output>) {
-        let has_changed = self.brake.see_evidence(evidence, self.now);
+        let has_changed = self.guards.brake.see_evidence(evidence, self.now);
         if has_changed {
             self.store_and_report_brake(out);
         }
@@ -44,7 +44,7 @@ impl Engine {
         report: EvidenceReport,
         out: &mut Vec<Output>,
     ) {
-        let has_changed = self.brake.record_evidence_report(from, report, self.now);
+        let has_changed = self.guards.brake.record_evidence_report(from, report, self.now);
         if has_changed {
             self.store_and_report_brake(out);
         }
@@ -55,21 +55,18 @@ impl Engine {
             self.release_bars(released_in, out);
         }
 
-        let has_changed = self.brake.remember(stored);
+        let has_changed = self.guards.brake.remember(stored);
         if has_changed {
             self.store_and_report_brake(out);
         }
-        if self.has_withheld && !self.brake.is_engaged() {
+        if self.guards.has_withheld && !self.guards.brake.is_engaged() {
             self.retry_withheld_permits(out);
         }
     }
 
     fn store_and_report_brake(&self, out: &mut Vec<Output>) {
-        let record = self.brake.record();
-        out.push(Output::StoreBrake(record.clone()));
-        let causes =
-            BrakeCauses { slashed: record.open().collect(), evidence: record.open_evidence().collect() };
-        out.push(Output::Event(EngineEvent::Brake(causes)));
+        out.push(Output::StoreBrake(self.guards.brake.record().clone()));
+        out.push(Output::Event(EngineEvent::Brake(self.guards.brake_causes())));
     }
 
     /// Notifies peers of any slashings and evidence that this node's operator has not acknowledged.
@@ -78,7 +75,7 @@ impl Engine {
             return;
         }
 
-        let (slashed, evidence) = (self.brake.report(), self.brake.evidence_report());
+        let (slashed, evidence) = (self.guards.brake.report(), self.guards.brake.evidence_report());
         if !slashed.is_empty() {
             out.push(Output::SendMessage { to, message: PeerMessage::Slashed(slashed) });
         }

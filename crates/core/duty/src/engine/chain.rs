@@ -33,9 +33,14 @@ impl Engine {
         duties.sync_members.retain(|member| self.config.validators.contains_key(&member.key));
         duties.validators.retain(|_, key| self.config.validators.contains_key(key));
         self.schedule.resolve(&self.window, self.now, duties);
-        self.search.hurry(self.slot_at(self.now));
-        if let Some((check, attesters)) = self.doppelganger.as_mut().zip(self.schedule.attesters_in(epoch)) {
+        self.guards.search.hurry(self.slot_at(self.now));
+        if let Some((check, attesters)) =
+            self.guards.doppelganger.as_mut().zip(self.schedule.attesters_in(epoch))
+        {
             check.note_attesters(&attesters.collect());
+        }
+        if epoch == self.current_epoch() {
+            self.list_unchecked();
         }
         if self.beacon.local.are_all_unhealthy() {
             self.schedule.note_unhealthy_source(&self.window, epoch, self.beacon.local.stated_head_slot());
@@ -56,7 +61,7 @@ impl Engine {
         self.clocks.set_head(head.slot);
         self.schedule.set_head(&self.window, head);
         self.schedule.time_head(&self.window, self.now);
-        self.search.hurry(self.slot_at(self.now));
+        self.guards.search.hurry(self.slot_at(self.now));
         // With a new head, the beacon node may now know a missing block or return other data.
         for duty in self.undecided_duties(|duty, _| duty.slot.0 <= head.slot.0.saturating_add(1)) {
             let now = self.now;

@@ -17,46 +17,14 @@ use crate::{
 
 impl Engine {
     pub(super) fn confirm_shares(&mut self, are_confirmed: bool) {
-        if let Some(check) = &mut self.doppelganger {
+        if let Some(check) = &mut self.guards.doppelganger {
             check.confirm_shares(are_confirmed);
         }
     }
 
-    /// Whether the doppelganger check keeps this node from signing for all of its active validators. False if none is active, because the
-    /// check cannot go on until then.
-    pub fn is_checking_for_doppelgangers(&self) -> bool {
-        let Some(check) = &self.doppelganger else { return false };
-        if check.is_restored() {
-            return true;
-        }
-
-        let holds_all = check.unchecked().len() == self.config.validators.len();
-        let Some(mut active) = self.schedule.attesters_in(self.current_epoch()) else { return holds_all };
-        active.len() > 0 && (holds_all || active.all(|key| check.holds(key)))
-    }
-
-    /// Counts the active validators that the doppelganger check holds back while the node signs for others.
-    pub fn count_unchecked_attesters(&self) -> usize {
-        let Some(check) = self.doppelganger.as_ref().filter(|_| !self.is_checking_for_doppelgangers()) else {
-            return 0;
-        };
-        let active = self.schedule.attesters_in(self.current_epoch()).into_iter().flatten();
-        active.filter(|key| check.holds(key)).count()
-    }
-
-    /// Returns the unchecked validators that another client has used.
-    pub fn barred(&self) -> BTreeSet<GroupKey> {
-        self.doppelganger.iter().flat_map(DoppelgangerCheck::barred).collect()
-    }
-
-    /// Whether the node was restored from a backup, and does not know yet that its key shares are current.
-    pub fn waits_after_restore(&self) -> bool {
-        self.doppelganger.as_ref().is_some_and(DoppelgangerCheck::is_restored)
-    }
-
-    /// Returns the doppelganger check, if it keeps this node from signing for the validator.
-    pub(super) fn check_holding(&self, key: &GroupKey) -> Option<&DoppelgangerCheck> {
-        self.doppelganger.as_ref().filter(|check| check.holds(key))
+    pub(super) fn list_unchecked(&mut self) {
+        let active = self.schedule.attesters_in(self.current_epoch());
+        self.guards.list_unchecked(self.config.validators.len(), active);
     }
 
     /// Returns what to request from the beacon node for the duty.
@@ -72,19 +40,21 @@ impl Engine {
 
     /// Whether the validator's check will outlast a duty, because no signatures of peers are likely to end it.
     pub(super) fn is_refused_by_check(&self, key: &GroupKey) -> bool {
-        self.check_holding(key).is_some_and(|check| !check.is_restored() && !check.has_signing_peers())
+        self.guards.check_holding(key).is_some_and(|check| !check.may_end_soon())
     }
 
     /// Returns the doppelganger check as the cause of a missed duty, if the check held back the validator's signature.
     pub(super) fn doppelganger_miss_cause(&self, duty: Duty, key: &GroupKey) -> Option<MissCause<'static>> {
-        let ended =
-            self.doppelganger_ended.filter(|(slot, _)| duty.slot <= *slot && is_sign_of_life(duty.kind));
-        let reason = self.holds_back(duty.kind, key).or(ended.map(|(_, reason)| reason))?;
+        let ended = self
+            .guards
+            .doppelganger_ended
+            .filter(|(slot, _)| duty.slot <= *slot && is_sign_of_life(duty.kind));
+        let reason = self.guards.holds_back(duty.kind, key).or(ended.map(|(_, reason)| reason))?;
         Some(if reason == Reason::LedgerRefused { self.refusal_of_check(key) } else { reason.into() })
     }
 
     pub(super) fn refusal_of_check(&self, key: &GroupKey) -> MissCause<'static> {
-        let rejection = match self.doppelganger.as_ref().map(|check| check.rejection(key)) {
+        let rejection = match self.guards.doppelganger.as_ref().map(|check| check.rejection(key)) {
             Some(Rejection::SignedElsewhere) => &Rejection::SignedElsewhere,
             _ => &Rejection::DoppelgangerCheck,
         };
@@ -93,21 +63,21 @@ impl Engine {
 
     /// Whether the check depends on the block search. It does not while it waits for validators to be activated, which can take weeks.
     pub(super) fn doppelganger_check_needs_search(&self) -> bool {
-        let Some(check) = &self.doppelganger else { return false };
+        let Some(check) = &self.guards.doppelganger else { return false };
         !check.awaits_activation() || self.upcoming_attesters().any(|key| check.holds(key))
     }
 
     pub(super) fn advance_doppelganger_check(&mut self, out: &mut Vec<Output>) {
-        let Some(check) = &self.doppelganger else { return };
+        let Some(check) = &self.guards.doppelganger else { return };
         let Some(epoch) = check.due(self.now, &self.window) else { return };
 
-        let is_searched = self.search.covers(epoch, self.window.spec());
+        let is_searched = self.guards.search.covers(epoch, self.window.spec());
         let may_still_be_searched = self.current_epoch().0 <= epoch.0.saturating_add(1);
         if !is_searched && may_still_be_searched && self.doppelganger_check_needs_search() {
             return;
         }
 
-        if let Some(check) = &mut self.doppelganger {
+        if let Some(check) = &mut self.guards.doppelganger {
             check.note_request(is_searched);
         }
         out.push(Output::CheckLiveness(epoch));
@@ -119,7 +89,9 @@ impl Engine {
         liveness: Option<Liveness>,
         out: &mut Vec<Output>,
     ) {
-        let Some(check) = self.doppelganger.as_ref().filter(|check| check.awaits(epoch)) else { return };
+        let Some(check) = self.guards.doppelganger.as_ref().filter(|check| check.awaits(epoch)) else {
+            return;
+        };
         let epochs = check.needed_epochs();
 
         let mut validators = BTreeSet::new();
@@ -136,10 +108,11 @@ impl Engine {
     /// Acts on a verified attestation of a validator that has not passed the check.
     pub(super) fn bar_suspects(&mut self, key: &GroupKey, attested_in: Slot, out: &mut Vec<Output>) {
         let (epoch, now) = (self.window.spec().epoch_of(attested_in), self.slot_at(self.now));
-        if let Some(check) = &mut self.doppelganger
+        if let Some(check) = &mut self.guards.doppelganger
             && check.bar_suspects(key, epoch, now)
         {
             out.push(Output::StoreUnchecked(check.unchecked().collect()));
+            self.list_unchecked();
         }
     }
 
@@ -147,16 +120,18 @@ impl Engine {
         // A release that a wrong clock has dated ahead must not lift later bars.
         let is_past = released_in.0 <= self.slot_at(self.now).0.saturating_add(1);
         let now = self.current_epoch();
-        if let Some(check) = self.doppelganger.as_mut().filter(|_| is_past)
+        if let Some(check) = self.guards.doppelganger.as_mut().filter(|_| is_past)
             && check.release(released_in, now)
-            && !check.is_restored()
         {
-            out.push(Output::StoreUnchecked(check.unchecked().collect()));
+            if !check.is_restored() {
+                out.push(Output::StoreUnchecked(check.unchecked().collect()));
+            }
+            self.list_unchecked();
         }
     }
 
     pub(super) fn doubt_peers(&mut self, peers: BTreeSet<PeerIndex>) {
-        if let Some(check) = &mut self.doppelganger {
+        if let Some(check) = &mut self.guards.doppelganger {
             check.doubt_peers(peers);
         }
     }
@@ -180,7 +155,7 @@ impl Engine {
         out: &mut Vec<Output>,
         change: impl FnOnce(&mut DoppelgangerCheck),
     ) {
-        let Some(check) = &mut self.doppelganger else { return };
+        let Some(check) = &mut self.guards.doppelganger else { return };
         let (reason, was_restored, unchecked) =
             (check.reason(), check.is_restored(), check.unchecked().len());
         change(check);
@@ -191,7 +166,7 @@ impl Engine {
         }
 
         if check.is_over() {
-            self.doppelganger = None;
+            self.guards.doppelganger = None;
             out.push(Output::DeleteMarker(Marker::Doppelganger));
             out.push(Output::Event(EngineEvent::DoppelgangerCheckEnded(why)));
         } else {
@@ -203,8 +178,9 @@ impl Engine {
             out.extend([Output::Event(event), Output::StoreUnchecked(remaining)]);
         }
 
-        self.doppelganger_ended = Some((self.window.slot_at(self.now), reason));
-        if self.has_withheld {
+        self.list_unchecked();
+        self.guards.doppelganger_ended = Some((self.window.slot_at(self.now), reason));
+        if self.guards.has_withheld {
             self.retry_withheld_permits(out);
         }
 

@@ -24,7 +24,7 @@ impl Engine {
     pub(super) fn note_combined(&mut self, complete: &[(Assignment, Complete)]) {
         for (assignment, Complete { signed, .. }) in complete {
             if let Signed::Attestation { data, .. } = signed {
-                self.own_messages.note_combined(assignment.key, *data);
+                self.guards.own_messages.note_combined(assignment.key, *data);
             }
         }
     }
@@ -32,10 +32,10 @@ impl Engine {
     /// Remembers the decided block, unless the previous client may still be proposing for its validator.
     pub(super) fn note_decided_block(&mut self, duty: Duty) {
         if let Some(Content::Proposer { key, proposal }) = self.decision(duty)
-            && self.check_holding(key).is_none()
+            && self.guards.check_holding(key).is_none()
         {
             let (key, root) = (*key, proposal.block_root());
-            self.own_messages.note_decided_block(duty.slot, key, root);
+            self.guards.own_messages.note_decided_block(duty.slot, key, root);
         }
     }
 
@@ -43,7 +43,7 @@ impl Engine {
         let suspicion = match sighting {
             Sighting::Attestation(ref attestation) => self.examine_attestation(attestation),
             Sighting::Block { slot, root } => {
-                let proposer = self.own_messages.proposer_of_other_block(slot, root);
+                let proposer = self.guards.own_messages.proposer_of_other_block(slot, root);
                 proposer.and_then(|key| {
                     let validator = self.schedule.index_of(&key)?;
                     Some((key, Evidence { slot, validator, kind: EvidenceKind::ForeignBlock }))
@@ -52,11 +52,11 @@ impl Engine {
         };
 
         let Some((key, evidence)) = suspicion else { return };
-        if (self.brake.needs(&evidence) || self.check_holding(&key).is_some())
-            && self.verifying.len() < MOST_VERIFICATIONS
-            && !self.verifying.contains_key(&evidence)
+        if (self.guards.brake.needs(&evidence) || self.guards.check_holding(&key).is_some())
+            && self.guards.verifying.len() < MOST_VERIFICATIONS
+            && !self.guards.verifying.contains_key(&evidence)
         {
-            self.verifying.insert(evidence, self.check_holding(&key).map(|_| key));
+            self.guards.verifying.insert(evidence, self.guards.check_holding(&key).map(|_| key));
             out.push(Output::VerifySighting { sighting, key, evidence });
         }
     }
@@ -80,7 +80,7 @@ impl Engine {
             let Some(key) = self.schedule.key_of(validator) else { continue };
 
             // The previous client may attest until its validator has passed the doppelganger check.
-            if let Some(check) = self.doppelganger.as_mut().filter(|check| check.holds(&key)) {
+            if let Some(check) = self.guards.doppelganger.as_mut().filter(|check| check.holds(&key)) {
                 check.note_on_chain(key, epoch);
                 if check.suspect(&key, epoch, unseen, self.config.threshold) {
                     doppelganger.get_or_insert((
@@ -90,10 +90,10 @@ impl Engine {
                 }
                 continue;
             }
-            if let Some(gap) = &mut self.gap {
+            if let Some(gap) = &mut self.guards.gap {
                 gap.note_on_chain(epoch);
             }
-            let kind = self.own_messages.contradicts(&key, data);
+            let kind = self.guards.own_messages.contradicts(&key, data);
             suspicions.extend(kind.map(|kind| (key, Evidence { slot, validator, kind })));
         }
 
@@ -105,7 +105,7 @@ impl Engine {
     /// withholding it, and the slot must be too late for its previous process.
     fn can_vouch_for(&self, evidence: &Evidence) -> bool {
         evidence.kind != EvidenceKind::ForeignAttestation
-            || (self.own_messages.has_withheld_attestations(evidence.slot)
+            || (self.guards.own_messages.has_withheld_attestations(evidence.slot)
                 && evidence.slot.0 > self.slot_at(self.began).0.saturating_add(1))
     }
 
@@ -115,7 +115,7 @@ impl Engine {
         is_valid: bool,
         out: &mut Vec<Output>,
     ) {
-        let Some(unchecked) = self.verifying.remove(&evidence).filter(|_| is_valid) else { return };
+        let Some(unchecked) = self.guards.verifying.remove(&evidence).filter(|_| is_valid) else { return };
 
         if let Some(key) = unchecked {
             self.bar_suspects(&key, evidence.slot, out);
@@ -128,7 +128,7 @@ impl Engine {
     pub(super) fn sweep_evidence(&mut self) {
         let epoch = self.current_epoch();
         let ago = |epochs| -> Slot { self.window.spec().first_slot(Epoch(epoch.0.saturating_sub(epochs))) };
-        self.own_messages.forget_before(ago(REMEMBERED_EPOCHS));
-        self.brake.forget_evidence_until(ago(UNCONFIRMED_EPOCHS));
+        self.guards.own_messages.forget_before(ago(REMEMBERED_EPOCHS));
+        self.guards.brake.forget_evidence_until(ago(UNCONFIRMED_EPOCHS));
     }
 }

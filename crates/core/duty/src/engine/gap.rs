@@ -1,82 +1,48 @@
 //! Runs the block search for the gap check and the doppelganger check, and verifies the peers' signatures that can end their waits.
 
 use cluster::GroupKey;
-use eth::{Epoch, Slot};
-use qbft::{PeerIndex, Time};
+use eth::Epoch;
+use qbft::PeerIndex;
 
 use super::{Engine, Job, MAX_JOBS};
-use crate::gap::GapCheck;
-use crate::window::Window;
 use crate::{
-    Balances, Config, Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, GapWait, Output, Partial,
-    SearchResult, Sighting, StartState, Verify,
+    Balances, DoppelgangerEnd, Duty, DutyKind, EngineEvent, Output, Partial, SearchResult, Sighting, Verify,
 };
 
-/// Creates the gap check of a node that starts at `now`, unless it is disabled.
-pub(super) fn begin(config: &Config, start: &StartState, window: &Window, now: Time) -> Option<GapCheck> {
-    let is_before_genesis = now < window.slot_start(Slot(0));
-    let last_attested = start.last_attested.or(is_before_genesis.then_some(Epoch(0)));
-    start.checks_gaps.then(|| GapCheck::new(last_attested, qbft::faults(config.peers)))
-}
-
 impl Engine {
-    /// Returns why the gap check holds back the decided duty, and records that it does.
-    pub(super) fn wait_for_gap_check(&mut self, duty: Duty) -> Option<GapWait> {
-        let (slot, epoch) = (self.slot_at(self.now), self.current_epoch());
-        let gap = self.gap.as_mut()?;
-        let decided = self.duties.agreement(&duty).and_then(|agreement| agreement.decision());
-        if let Some(Content::Proposer { proposal, .. }) = decided {
-            self.search.note_agreed_head(proposal.parent_root());
-        }
-
-        let wait = gap.wait(self.window.spec().epoch_of(duty.slot), epoch, self.search.is_current(slot));
-        let Some(wait) = wait else {
-            self.own_messages.note_released(duty);
-            return None;
-        };
-
-        if wait == GapWait::Unsearched {
-            gap.note_unsearched(epoch);
-        }
-        if self.own_messages.note_withheld(duty) {
-            self.search.hurry(slot);
-        }
-        Some(wait)
-    }
-
     pub(super) fn advance_gap_check(&mut self, out: &mut Vec<Output>) {
-        let Some(gap) = &self.gap else { return };
+        let Some(gap) = &self.guards.gap else { return };
         let (slot, epoch) = (self.slot_at(self.now), self.current_epoch());
-        let wait = gap.wait(epoch, epoch, self.search.is_current(slot));
+        let wait = gap.wait(epoch, epoch, self.guards.search.is_current(slot));
 
         // A node that returns to a working cluster waits for a moment too. So a wait is reported only once it has cost a duty.
-        let reported = wait.filter(|_| self.own_messages.has_withheld_before(slot));
-        if reported != self.gap_wait && !self.brake.is_engaged() {
-            self.gap_wait = reported;
+        let reported = wait.filter(|_| self.guards.own_messages.has_withheld_before(slot));
+        if reported != self.guards.gap_wait && !self.guards.brake.is_engaged() {
+            self.guards.gap_wait = reported;
             out.push(Output::Event(EngineEvent::GapWait(reported)));
         }
 
-        let was_waiting = std::mem::replace(&mut self.is_gap_waiting, wait.is_some());
-        if was_waiting && wait.is_none() && self.has_withheld {
+        let was_waiting = std::mem::replace(&mut self.guards.is_gap_waiting, wait.is_some());
+        if was_waiting && wait.is_none() && self.guards.has_withheld {
             self.retry_withheld_permits(out);
         }
     }
 
     pub(super) fn advance_search(&mut self, out: &mut Vec<Output>) {
         let slot = self.slot_at(self.now);
-        if !self.search.take_due(slot) {
+        if !self.guards.search.take_due(slot) {
             return;
         }
 
         let is_for_gap = self.gap_check_needs_search() && self.upcoming_attesters().next().is_some();
         let is_for_doppelgangers = self.doppelganger_check_needs_search();
         if !is_for_gap && !is_for_doppelgangers {
-            return self.search.stop();
+            return self.guards.search.stop();
         }
 
         // The results name validators by their indices, which come with the duties.
         if self.schedule.attesters_in(self.current_epoch()).is_some() {
-            out.push(Output::SearchBlocks(self.search.request(
+            out.push(Output::SearchBlocks(self.guards.search.request(
                 slot,
                 !is_for_doppelgangers,
                 self.window.spec(),
@@ -85,8 +51,8 @@ impl Engine {
     }
 
     fn gap_check_needs_search(&self) -> bool {
-        let needs_search = self.gap.as_ref().is_some_and(|gap| gap.needs_search(self.current_epoch()));
-        needs_search && !self.brake.is_engaged()
+        let needs_search = self.guards.gap.as_ref().is_some_and(|gap| gap.needs_search(self.current_epoch()));
+        needs_search && !self.guards.brake.is_engaged()
     }
 
     /// Returns the validators that are known to attest in this epoch or the next.
@@ -98,10 +64,10 @@ impl Engine {
 
     pub(super) fn handle_search_result(&mut self, result: Option<SearchResult>, out: &mut Vec<Output>) {
         let is_own_slot = |slot| self.schedule.proposer(&self.window, slot).is_some();
-        self.search.finish(result.as_ref(), is_own_slot, self.window.spec());
+        self.guards.search.finish(result.as_ref(), is_own_slot, self.window.spec());
 
-        let is_current = self.search.is_current(self.slot_at(self.now));
-        if let Some(gap) = &mut self.gap {
+        let is_current = self.guards.search.is_current(self.slot_at(self.now));
+        if let Some(gap) = &mut self.guards.gap {
             gap.note_search(result.is_some(), is_current);
         }
         for attestation in result.into_iter().flat_map(|result| result.attestations) {
@@ -109,27 +75,21 @@ impl Engine {
         }
     }
 
-    /// Whether duties are waiting for the validators' balances to fall.
-    pub(super) fn awaits_balances(&self) -> bool {
-        self.gap_wait == Some(GapWait::Unsearched)
-            && self.gap.as_ref().is_some_and(|gap| !gap.is_search_served())
-    }
-
     pub(super) fn note_balances(&mut self, mut balances: Balances) {
         // The previous client may attest until its validator has passed the doppelganger check.
-        balances.retain(|key, _| self.check_holding(key).is_none());
+        balances.retain(|key, _| self.guards.check_holding(key).is_none());
 
         let epoch = self.current_epoch();
-        if let Some(gap) = &mut self.gap {
+        if let Some(gap) = &mut self.guards.gap {
             gap.note_balances(epoch, balances);
         }
     }
 
     /// Whether this node needs to know if its peers' signatures for this kind of duty are valid under its own cluster lock.
     pub(super) fn samples_shares(&self, kind: DutyKind) -> bool {
-        match self.waits_after_restore() {
+        match self.guards.waits_after_restore() {
             true => kind == DutyKind::Attester,
-            false => self.gap.as_ref().is_some_and(|gap| gap.needs_search(self.current_epoch())),
+            false => self.guards.gap.as_ref().is_some_and(|gap| gap.needs_search(self.current_epoch())),
         }
     }
 
@@ -145,10 +105,12 @@ impl Engine {
         partial: &Partial,
         out: &mut Vec<Output>,
     ) {
-        if self.jobs.len() >= MAX_JOBS || self.sampled.get(&peer).is_some_and(|last| duty.slot <= *last) {
+        if self.jobs.len() >= MAX_JOBS
+            || self.guards.sampled.get(&peer).is_some_and(|last| duty.slot <= *last)
+        {
             return;
         }
-        self.sampled.insert(peer, duty.slot);
+        self.guards.sampled.insert(peer, duty.slot);
 
         let signing_root = partial.signed.signing_root(self.window.spec());
         let item = Verify { key, share: Some(partial.share), signing_root, signature: partial.signature };
@@ -168,10 +130,10 @@ impl Engine {
         }
 
         let is_late = epoch < self.current_epoch();
-        if let Some(gap) = &mut self.gap {
+        if let Some(gap) = &mut self.guards.gap {
             gap.note_signing_peer(peer, epoch);
             // A late attestation can still be waiting after the wait for the current epoch has ended.
-            if is_late && self.has_withheld && gap.are_peers_signing_in(epoch) {
+            if is_late && self.guards.has_withheld && gap.are_peers_signing_in(epoch) {
                 self.retry_withheld_permits(out);
             }
         }

@@ -1,12 +1,9 @@
-//! All rules that decide whether this node signs. An attestation or a block is checked at three points:
+//! Asks the [guards](crate::guards) whether this node may sign. An attestation or a block is checked at three points:
 //!
 //! 1. [`request_permit`](Engine::request_permit): before asking the slashing DB for permission to sign the decided value. No other code
 //!    asks for that permission.
 //! 2. [`admit_signature`](Engine::admit_signature): when the validator client submits a signature.
 //! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
-//!
-//! Other modules detect the reasons to stop signing: an outdated slashing DB, another signer, or a slashed validator. Only this module acts
-//! on them.
 
 use std::collections::BTreeSet;
 
@@ -16,20 +13,10 @@ use slashing::{Item, Permit, Rejection};
 
 use super::Engine;
 use super::rollback::slashable;
+use crate::guards::Verdict;
 use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
-use crate::{Duty, DutyKind, EngineEvent, GapWait, Output, Reason, Signed};
-
-/// Whether this node may ask the slashing DB for permission to sign an attestation or block that consensus has decided.
-enum RequestVerdict {
-    /// None of this module's rules blocks signing, so the slashing DB is asked for permission now. It may still refuse.
-    Open,
-    /// Signing is paused for the given `Reason`, so the request to the slashing DB is postponed. The duty engine checks again whenever that
-    /// reason may no longer apply.
-    Wait(Reason),
-    /// These validators may not sign for this duty, so the slashing DB is not asked, now or later. Holds the reason for each validator.
-    Closed(Vec<(GroupKey, Rejection)>),
-}
+use crate::{Content, Duty, EngineEvent, Holds, Output, Reason, Signed};
 
 impl Engine {
     /// Asks the slashing DB for permission (a permit) to sign the block or attestation data that the cluster agreed on. Does not ask while
@@ -41,15 +28,16 @@ impl Engine {
         // The decided value may come from a peer, and may name validators that this node does not have.
         request.items.retain(|item| self.config.validators.contains_key(&item.key));
         match self.check_request(duty, &mut request.items, out) {
-            RequestVerdict::Open => {
+            Verdict::Open(unchecked) => {
                 self.note_permit_requested(duty);
+                self.duties.state(duty).unchecked = unchecked;
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Requested);
                 out.push(Output::Permit { duty, request });
             }
-            RequestVerdict::Wait(reason) => {
+            Verdict::Wait(reason) => {
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Withheld(reason))
             }
-            RequestVerdict::Closed(refused) => {
+            Verdict::Closed(refused) => {
                 out.extend(signing_refused(duty, &refused));
                 self.duties.state(duty).phase =
                     Phase::Decided(PermitStatus::Denied(refused.into_iter().collect()));
@@ -58,67 +46,30 @@ impl Engine {
         }
     }
 
-    /// Decides whether to ask the slashing DB for permission to sign `items`, the duty's attestations or block.
-    ///
-    /// - `Open`: ask now. Validators that have not passed the doppelganger check are removed from `items`.
-    /// - `Wait`: signing is paused, for example until peers confirm that the DB is up to date. The request is retried when signing resumes,
-    ///   for which this function sets `self.has_withheld` if needed.
-    /// - `Closed`: never ask, because a doppelganger check will outlast the duty.
-    fn check_request(&mut self, duty: Duty, items: &mut Vec<Item>, out: &mut Vec<Output>) -> RequestVerdict {
-        if let Some(reason) = self.halt_reason() {
-            self.has_withheld = true;
-            return RequestVerdict::Wait(reason);
+    /// Decides whether to ask the ledger for `items`, the duty's attestations or block. Leaves only those in it that may be asked for.
+    fn check_request(&mut self, duty: Duty, items: &mut Vec<Item>, out: &mut Vec<Output>) -> Verdict {
+        if let Some(reason) = self.guards.halt_reason() {
+            return self.guards.withhold(reason);
         }
         self.note_decided_block(duty);
         if let Some(reason) = self.reason_to_doubt_source(duty, out) {
-            // This request is retried anyway when the beacon nodes next report their checkpoints. So `has_withheld` is not set here.
-            return RequestVerdict::Wait(reason);
+            // The beacon nodes' next checkpoints repeat this request anyway.
+            return Verdict::Wait(reason);
         }
-        if let Err(reason) = self.rollback.check_signing(items) {
-            self.has_withheld = true;
-            return RequestVerdict::Wait(reason);
-        }
-        if let Some(verdict) = self.leave_out_unchecked(duty, items) {
+
+        let verdict = self.guards.screen(items);
+        if !matches!(verdict, Verdict::Open(_)) || self.guards.gap.is_none() {
             return verdict;
         }
 
-        if let Some(wait) = self.wait_for_gap_check(duty) {
-            self.has_withheld = true;
-            return RequestVerdict::Wait(wait.reason());
+        if let Some(Content::Proposer { proposal, .. }) = self.decision(duty) {
+            let parent = proposal.parent_root();
+            self.guards.search.note_agreed_head(parent);
         }
-        RequestVerdict::Open
-    }
-
-    /// Removes the validators that the doppelganger check holds back. Returns the verdict if that leaves none.
-    fn leave_out_unchecked(&mut self, duty: Duty, items: &mut Vec<Item>) -> Option<RequestVerdict> {
-        let check = self.doppelganger.as_ref()?;
-        let held = items.extract_if(.., |item| check.holds(&item.key));
-        let unchecked: Vec<_> = held.map(|item| (item.key, check.rejection(&item.key))).collect();
-        if !items.is_empty() {
-            self.duties.state(duty).unchecked = unchecked;
-            return None;
+        match self.guards.wait_for_gap_check(duty, self.slot_at(self.now), &self.window) {
+            Some(wait) => self.guards.withhold(wait.reason()),
+            None => verdict,
         }
-
-        if check.is_restored() || check.has_signing_peers() {
-            // The peers' signatures usually end the wait in time for this duty.
-            self.has_withheld = true;
-            return Some(RequestVerdict::Wait(check.reason()));
-        }
-        // Otherwise the check lasts for whole epochs. This duty cannot wait that long, so refuse it.
-        Some(RequestVerdict::Closed(unchecked))
-    }
-
-    /// Returns why this node has stopped signing all attestations and blocks: the brake is engaged, or its key shares seem to have been
-    /// replaced. Such a halt applies even to messages that the slashing DB has already allowed.
-    fn halt_reason(&self) -> Option<Reason> {
-        if self.brake.is_engaged() {
-            return Some(Reason::Brake);
-        }
-        if self.are_shares_contradicted {
-            // More than f peers announce other key shares, so this node's shares may have expired.
-            return Some(Reason::SharesExpired);
-        }
-        None
     }
 
     /// Halts (`true`) or resumes (`false`) the signing of attestations and blocks. Requests that arrive during the halt are retried when it
@@ -127,8 +78,8 @@ impl Engine {
     /// Pass `true` while more peers report an unknown cluster lock than the cluster tolerates as faulty. This node may then have missed a
     /// resharing, and be holding obsolete key shares.
     pub(super) fn set_shares_contradicted(&mut self, are_shares_contradicted: bool, out: &mut Vec<Output>) {
-        self.are_shares_contradicted = are_shares_contradicted;
-        if self.has_withheld && !are_shares_contradicted {
+        self.guards.are_shares_contradicted = are_shares_contradicted;
+        if self.guards.has_withheld && !are_shares_contradicted {
             self.retry_withheld_permits(out);
         }
     }
@@ -162,7 +113,7 @@ impl Engine {
 
     /// Tries again to get the slashing DB's permission to sign, for each duty that was put on hold while this node's signing was paused.
     pub(super) fn retry_withheld_permits(&mut self, out: &mut Vec<Output>) {
-        self.has_withheld = false;
+        self.guards.has_withheld = false;
         let is_withheld = |state: &DutyState| matches!(state.permit(), Some(PermitStatus::Withheld(_)));
         for duty in self.duties.waiting(is_withheld) {
             self.request_permit(duty, out);
@@ -218,28 +169,17 @@ impl Engine {
     ) -> Result<(), Reason> {
         // Some non-slashable duties must stop during a doppelganger check, or after a slashing. So this test must come before the early
         // return for non-slashable duties.
-        if let Some(reason) = self.holds_back(duty.kind, key) {
+        if let Some(reason) = self.guards.holds_back(duty.kind, key) {
             return Err(reason);
         }
         if !duty.kind.is_slashable() {
             return Ok(());
         }
-        if let Some(reason) = self.halt_reason() {
+        if let Some(reason) = self.guards.halt_reason() {
             return Err(reason);
         }
         let Some(permit_status) = self.permit_status(duty) else { return Err(Reason::NotTheDecidedValue) };
         permit_status.allows(key, signing_root)
-    }
-
-    /// Returns why this node must not sign this kind of non-slashable duty for the validator, or `None` if it may.
-    ///
-    /// Aggregates, sync committee duties and payload attestations are held back during a doppelganger check. Beacon nodes may count them as
-    /// validator activity, so the check would mistake this node for a doppelganger and not end. They are also held back while signing is
-    /// halted after a slashing. Sync committee messages also wait with the gap check for falling balances, which their rewards would hide.
-    pub(super) fn holds_back(&self, kind: DutyKind, key: &GroupKey) -> Option<Reason> {
-        let hides_penalties = kind == DutyKind::SyncMessage && self.awaits_balances();
-        crate::waits::holds_back(&self.brake, self.check_holding(key), kind)
-            .or(hides_penalties.then_some(Reason::BlocksUnsearched))
     }
 
     /// Stops this node from signing attestations and blocks that might conflict with signatures from a second process that uses the same
@@ -252,7 +192,7 @@ impl Engine {
             let Some(decision) = state.decision() else { continue };
             let mut conflicting_keys = BTreeSet::new();
             for (key, what) in permit::signables(decision) {
-                if keys.contains(&key) && self.rollback.conflicts_with_other_process(&key, what) {
+                if keys.contains(&key) && self.guards.rollback.conflicts_with_other_process(&key, what) {
                     conflicting_keys.insert(key);
                 }
             }
@@ -270,25 +210,18 @@ impl Engine {
     ///
     /// These validators must not sign. The slashing DB may have granted `permit` before it learned of the other process's signatures.
     fn keys_in_conflict(&self, permit: &Permit) -> BTreeSet<GroupKey> {
-        let may_conflict = |item: &&Item| self.rollback.conflicts_with_other_process(&item.key, item.what);
+        let may_conflict =
+            |item: &&Item| self.guards.rollback.conflicts_with_other_process(&item.key, item.what);
         permit.granted().iter().filter(may_conflict).map(|item| item.key).collect()
     }
 
-    /// Whether a verified partial signature may still be sent. During the verification, the node may have halted, or learned that another
-    /// process has signed for the same epoch or slot.
     pub(super) fn may_send(&self, key: &GroupKey, signed: &Signed) -> bool {
-        let Some(message) = slashable(signed) else { return true };
-        if self.halt_reason().is_some() {
-            return false;
-        }
-        !self.rollback.conflicts_with_other_process(key, message)
+        slashable(signed).is_none_or(|what| self.guards.may_send(key, what))
     }
 
-    /// Returns the reason for which this node withholds attestations of the current epoch. Returns `None` if the node may sign them.
-    pub fn withholds(&self) -> Option<Reason> {
-        self.halt_reason()
-            .or_else(|| self.rollback.withholding_reason(self.current_epoch()))
-            .or(self.gap_wait.map(GapWait::reason))
+    /// Returns why this node does not sign at present.
+    pub fn holds(&self) -> Holds {
+        self.guards.holds(self.current_epoch(), &self.clocks, &self.window)
     }
 }
 

@@ -41,7 +41,7 @@ impl Engine {
                 continue;
             }
             if let Some(highest) = rollback::watermark_of(&partial.signed) {
-                self.rollback.see(from, key, highest);
+                self.guards.rollback.see(from, key, highest);
                 if sample.is_none() && self.samples_shares(duty.kind) {
                     sample = Some((key, partial.clone()));
                 }
@@ -138,8 +138,8 @@ impl Engine {
                 out.push(Output::Event(EngineEvent::ExitSigned(*key, partial.share, duty)));
             }
             if let Some(highest) = rollback::watermark_of(&partial.signed) {
-                self.rollback.note_sent(*key, highest);
-                if let Some((gap, vote)) = self.gap.as_mut().zip(highest.vote) {
+                self.guards.rollback.note_sent(*key, highest);
+                if let Some((gap, vote)) = self.guards.gap.as_mut().zip(highest.vote) {
                     gap.note_attested(vote.target);
                 }
             }

@@ -32,7 +32,7 @@ impl Engine {
             epochs: self.schedule.len(),
             requests: self.duties.requests() + self.selections.len(),
             jobs: self.jobs.len(),
-            peer_watermarks: self.rollback.watermark_count(),
+            peer_watermarks: self.guards.rollback.watermark_count(),
             ..Holdings::default()
         };
         for (_, state) in self.duties.iter() {

@@ -20,16 +20,26 @@ impl Engine {
                 is_withheld |= !matches!(reason, Reason::CheckpointsUnconfirmed | Reason::SourceContradicted);
             }
         }
-        let is_cleared = self.start_check().is_none() && self.withholds().is_none();
+        let holds = self.holds();
+        let is_cleared = holds.rollback_check.is_none() && holds.withholds().is_none();
+        let check = self.guards.doppelganger.as_ref().filter(|check| !check.is_restored());
+        let lists_unchecked = check.is_none_or(|check| {
+            check.unchecked().eq(holds.unchecked.validators.iter().copied())
+                && check.barred().eq(holds.unchecked.barred.iter().copied())
+        });
         let notes = [
             ("the duties that wait", self.duties.knows_waiting()),
             ("the next timer of the duties", self.duties.knows_deadline(&self.window)),
             ("the next event of the schedule", self.schedule.knows_next_event(&self.window, self.now)),
-            ("whether the brake is engaged", self.brake.is_engaged() == self.brake.record().is_engaged()),
-            ("that a permit is withheld", self.has_withheld || !is_withheld),
-            ("that a duty waits for the brake", self.brake.is_engaged() || !is_braked),
+            (
+                "whether the brake is engaged",
+                self.guards.brake.is_engaged() == self.guards.brake.record().is_engaged(),
+            ),
+            ("the unchecked validators", lists_unchecked),
+            ("that a permit is withheld", self.guards.has_withheld || !is_withheld),
+            ("that a duty waits for the brake", self.guards.brake.is_engaged() || !is_braked),
             ("that a duty waits for the end of another process", !(runs_twice && is_cleared)),
         ];
-        notes.into_iter().find(|(_, holds)| !holds).map(|(note, _)| note)
+        notes.into_iter().find(|(_, is_right)| !is_right).map(|(note, _)| note)
     }
 }

@@ -86,7 +86,8 @@ impl Engine {
         let (slot, nodes) = (self.slot_at(self.now), self.config.peers);
         let can_lose_a_node = nodes > qbft::quorum(nodes).max(self.config.threshold);
         let is_voting = self.votes_from().is_some_and(|first| first <= slot);
-        let has_brake_reports = !self.brake.report().is_empty() || !self.brake.evidence_report().is_empty();
+        let has_brake_reports =
+            !self.guards.brake.report().is_empty() || !self.guards.brake.evidence_report().is_empty();
         if !can_lose_a_node || !is_voting || has_brake_reports || self.presence.has_slow_lines(self.now) {
             return None;
         }

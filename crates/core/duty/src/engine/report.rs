@@ -20,7 +20,7 @@ impl Engine {
         }
         let mut missed = BTreeSet::new();
         let slashed: BTreeSet<_> =
-            self.brake.slashed().filter_map(|index| self.schedule.key_of(index)).collect();
+            self.guards.brake.slashed().filter_map(|index| self.schedule.key_of(index)).collect();
         for (assignment, _) in state.expected().filter(|(_, done)| !done) {
             let cause = if slashed.contains(&assignment.key) {
                 Reason::ValidatorSlashed.into()

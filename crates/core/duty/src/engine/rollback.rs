@@ -6,43 +6,14 @@ use eth::Slot;
 use qbft::{PeerIndex, Time};
 use slashing::{Behind, Rejection, Signable, Watermark};
 
-use super::{Config, Engine};
+use super::Engine;
+use crate::rollback::PeerMemory;
 use crate::rollback::own_duplicates::DuplicateStatus;
-use crate::rollback::trust::{ChainTime, ClusterSize, Found, StartCheck, Trust, TrustReason};
-use crate::rollback::{InstanceId, PeerMemory, RollbackCheck};
+use crate::rollback::trust::{ChainTime, Found};
 use crate::window::Window;
 use crate::{
-    EngineEvent, Marker, Output, PeerWatermarks, Signed, StartState, WatermarkQuery, WatermarkQueryId,
-    WatermarkReply,
+    EngineEvent, Marker, Output, PeerWatermarks, Signed, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
-
-/// Creates the check that detects an outdated slashing protection database (the rollback check), for a node that starts at `now`.
-pub(super) fn begin(config: &Config, start: &StartState, window: &Window, now: Time) -> RollbackCheck {
-    let others = config.peers.saturating_sub(1);
-    let size = ClusterSize { others, faults: qbft::faults(config.peers) };
-    let reason = if now < window.slot_start(Slot(0)) {
-        Some(TrustReason::BeforeGenesis)
-    } else if others == 0 {
-        Some(TrustReason::Alone)
-    } else if start.trusts_ledger {
-        Some(TrustReason::Operator)
-    } else {
-        None
-    };
-    let id = InstanceId { began: now, nonce: config.nonce };
-    let mut check = RollbackCheck::new(id, Trust::new(size, now, reason), config.peers, window);
-
-    if let Some(mut memory) = start.peer_memory.clone() {
-        let is_other_peer = |peer: &PeerIndex| *peer != config.me && usize::from(peer.0) < config.peers;
-        memory.seen.retain(|peer, _| is_other_peer(peer));
-        memory.linked.retain(|peer, _| is_other_peer(peer));
-        for seen in memory.seen.values_mut() {
-            seen.retain(|key, _| config.validators.contains_key(key));
-        }
-        check.restore_memory(memory, window.slot_ns());
-    }
-    check
-}
 
 /// Returns the time until which a newly started node only observes consensus. The node does not vote on duties whose consensus starts
 /// before then.
@@ -69,13 +40,13 @@ impl Engine {
     /// Returns the highest epochs and slot that this node has seen each peer sign, and the period over which it has recorded them. Persist
     /// the result across restarts: peers query this record to check whether their slashing protection databases are outdated.
     pub fn memory(&self) -> PeerMemory {
-        self.rollback.memory(self.now)
+        self.guards.rollback.memory(self.now)
     }
 
     /// Returns the highest source epoch, target epoch and block slot (the watermark) that this node has seen each peer sign, for each
     /// validator.
     pub fn peer_watermarks(&self) -> &PeerWatermarks {
-        self.rollback.all_seen()
+        self.guards.rollback.all_seen()
     }
 
     pub(super) fn is_other_peer(&self, peer: PeerIndex) -> bool {
@@ -92,16 +63,16 @@ impl Engine {
         if !self.is_other_peer(from) {
             return;
         }
-        self.rollback.record_query(from, query, self.now);
-        let reply = self.rollback.reply(from, query, self.now);
+        self.guards.rollback.record_query(from, query, self.now);
+        let reply = self.guards.rollback.reply(from, query, self.now);
         out.push(Output::WatermarkReply { query: id, reply });
         self.report_duplicates(out);
     }
 
     /// Emits an event for each peer that has started or stopped running two processes at once.
     fn report_duplicates(&mut self, out: &mut Vec<Output>) {
-        let duplicated = self.rollback.duplicates.found(self.now);
-        let known = std::mem::take(&mut self.duplicated_peers);
+        let duplicated = self.guards.rollback.duplicates.found(self.now);
+        let known = std::mem::take(&mut self.guards.duplicated_peers);
         for (peer, (older, newer)) in &duplicated {
             if !known.contains(peer) {
                 out.push(Output::Event(EngineEvent::PeerRunsTwice {
@@ -111,8 +82,8 @@ impl Engine {
                 }));
             }
         }
-        self.duplicated_peers = duplicated.into_keys().collect();
-        let over = known.difference(&self.duplicated_peers);
+        self.guards.duplicated_peers = duplicated.into_keys().collect();
+        let over = known.difference(&self.guards.duplicated_peers);
         out.extend(over.map(|peer| Output::Event(EngineEvent::PeerRunsOnce(*peer))));
     }
 
@@ -126,15 +97,20 @@ impl Engine {
             return;
         }
         let WatermarkReply { at, seen, since, linked_since, duplicate } = reply;
-        self.rollback.note_reply_time(from, at);
+        self.guards.rollback.note_reply_time(from, at);
         self.clocks.set_clock(from, at.0.saturating_sub(self.now.0));
-        self.rollback.note_peer_coverage(from, since, linked_since, self.clocks.agrees(from, &self.window));
-        self.rollback.own_duplicates.note_reply(from, duplicate, self.now);
+        self.guards.rollback.note_peer_coverage(
+            from,
+            since,
+            linked_since,
+            self.clocks.agrees(from, &self.window),
+        );
+        self.guards.rollback.own_duplicates.note_reply(from, duplicate, self.now);
         if let Some(mut seen) = seen {
             seen.retain(|key, _| self.is_ours(key));
             // Peers accept partial signatures for the next slot, so an honest peer's watermarks can be one slot ahead.
             let present = self.chain_time_after(1);
-            let has_false_claims = self.rollback.take_claims(from, seen, present, self.now);
+            let has_false_claims = self.guards.rollback.take_claims(from, seen, present, self.now);
             if has_false_claims {
                 out.push(Output::Event(EngineEvent::FalseWatermarks(from)));
             }
@@ -143,7 +119,7 @@ impl Engine {
 
     pub(super) fn handle_unsupported_watermarks(&mut self, peer: PeerIndex) {
         if self.is_other_peer(peer) {
-            self.rollback.trust.mark_unsupported(peer);
+            self.guards.rollback.trust.mark_unsupported(peer);
         }
     }
 
@@ -159,12 +135,12 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         let Found { behind, claimants } =
-            self.rollback.trust.finish_raising(behind.ok(), self.now, &self.window);
+            self.guards.rollback.trust.finish_raising(behind.ok(), self.now, &self.window);
         if behind.is_empty() {
             return;
         }
         for one in &behind {
-            self.rollback.note_foreign(one.key, one.seen.beyond(one.ledger));
+            self.guards.rollback.note_foreign(one.key, one.seen.beyond(one.ledger));
         }
         self.revoke_conflicting_permits(&behind.iter().map(|one| one.key).collect());
         let highest =
@@ -178,7 +154,7 @@ impl Engine {
     }
 
     pub(super) fn query_watermarks(&self, to: PeerIndex, out: &mut Vec<Output>) {
-        out.push(Output::WatermarkQuery { to, query: self.rollback.query(to) });
+        out.push(Output::WatermarkQuery { to, query: self.guards.rollback.query(to) });
     }
 
     /// Advances the rollback check, which detects a slashing DB that was replaced by an old copy:
@@ -187,16 +163,16 @@ impl Engine {
     /// - Tells the slashing DB to refuse anything at or below those epochs and that slot.
     /// - Decides whether signing may start or must stop.
     pub(super) fn advance_rollback_check(&mut self, out: &mut Vec<Output>) {
-        if self.rollback.poll_query_timer(self.now, &self.window) {
+        if self.guards.rollback.poll_query_timer(self.now, &self.window) {
             self.query_all_watermarks(out);
         }
         self.update_own_duplicates(out);
-        if self.rollback.own_duplicates.runs_twice() {
-            self.rollback.trust.note_other_process();
+        if self.guards.rollback.own_duplicates.runs_twice() {
+            self.guards.rollback.trust.note_other_process();
         }
         let now = self.now;
         let window = &self.window;
-        let trust = &mut self.rollback.trust;
+        let trust = &mut self.guards.rollback.trust;
         if let Some(reason) = trust.settle(&mut self.clocks, now, window) {
             out.push(Output::DeleteMarker(Marker::AfterCharon));
             out.push(Output::Event(EngineEvent::LedgerTrusted(reason)));
@@ -214,26 +190,26 @@ impl Engine {
     /// support this query are skipped until they reconnect.
     fn query_all_watermarks(&self, out: &mut Vec<Output>) {
         for peer in &self.connected {
-            if !self.rollback.trust.lacks_support(*peer) {
+            if !self.guards.rollback.trust.lacks_support(*peer) {
                 self.query_watermarks(*peer, out);
             }
         }
     }
 
     fn update_own_duplicates(&mut self, out: &mut Vec<Output>) {
-        let was_newer = self.rollback.own_duplicates.forbids_signing();
-        let Some(status) = self.rollback.own_duplicates.update(self.now) else { return };
-        let peers = self.rollback.own_duplicates.reporters();
-        let other = self.rollback.own_duplicates.other();
+        let was_newer = self.guards.rollback.own_duplicates.forbids_signing();
+        let Some(status) = self.guards.rollback.own_duplicates.update(self.now) else { return };
+        let peers = self.guards.rollback.own_duplicates.reporters();
+        let other = self.guards.rollback.own_duplicates.other();
         out.push(Output::Event(EngineEvent::RunsTwice { status, peers, other }));
         match status {
             // The other process has signed messages that this process's ledger lacks.
-            DuplicateStatus::Newer => self.rollback.trust.doubt(self.now),
-            DuplicateStatus::Older => self.rollback.trust.reset_claims(),
+            DuplicateStatus::Newer => self.guards.rollback.trust.doubt(self.now),
+            DuplicateStatus::Older => self.guards.rollback.trust.reset_claims(),
             DuplicateStatus::Single | DuplicateStatus::Unconfirmed => {}
         }
         if was_newer {
-            self.rollback.trust.doubt(self.now);
+            self.guards.rollback.trust.doubt(self.now);
             self.query_all_watermarks(out);
         }
     }
@@ -241,8 +217,8 @@ impl Engine {
     /// Retries the attestations and blocks that were put on hold because the slashing DB might be outdated. Does nothing unless the
     /// restrictions on signing have changed since they were last checked.
     fn release_withheld(&mut self, out: &mut Vec<Output>) {
-        let is_changed = self.rollback.poll_clearance_change();
-        if is_changed && self.has_withheld {
+        let is_changed = self.guards.rollback.poll_clearance_change();
+        if is_changed && self.guards.has_withheld {
             self.retry_withheld_permits(out);
         }
     }
@@ -255,21 +231,15 @@ impl Engine {
     ///   to check that its slashing DB is up to date.
     pub(super) fn sweep_rollback_check(&mut self, out: &mut Vec<Output>) {
         self.report_duplicates(out);
-        self.rollback.duplicates.sweep(self.now);
-        self.rollback.compact();
+        self.guards.rollback.duplicates.sweep(self.now);
+        self.guards.rollback.compact();
         out.push(Output::StoreWatermarks(self.memory()));
     }
 
     /// Returns the peers that have told this node what they have seen it sign. The node uses their replies to check whether its slashing DB
     /// is outdated.
     pub fn peers_that_responded(&self) -> Vec<PeerIndex> {
-        self.rollback.trust.responded().collect()
-    }
-
-    /// Returns the progress of the startup check that the slashing DB is not an outdated copy: how many peers have replied, and when
-    /// signing will start. Returns `None` once the check has passed.
-    pub fn start_check(&self) -> Option<StartCheck> {
-        self.rollback.trust.progress(&self.clocks, &self.window)
+        self.guards.rollback.trust.responded().collect()
     }
 }
 

@@ -159,7 +159,10 @@ impl Engine {
     pub(super) fn votes_from(&self) -> Option<Slot> {
         let knows_duties =
             self.schedule.knows(&self.window, Duty::new(self.slot_at(self.now), DutyKind::Attester));
-        if !knows_duties || self.leaves_since.is_some() || self.rollback.own_duplicates.forbids_signing() {
+        if !knows_duties
+            || self.leaves_since.is_some()
+            || self.guards.rollback.own_duplicates.forbids_signing()
+        {
             return None;
         }
         match rollback::observes_until(self.config.peers, self.began, self.first_connected, &self.window) {

@@ -44,7 +44,7 @@ impl Engine {
         let now = self.now;
         match timer {
             EngineTimer::Schedule => Some(self.schedule.next_event(&self.window, now)),
-            EngineTimer::RollbackCheck => Some(self.rollback.deadline(now, &self.window)),
+            EngineTimer::RollbackCheck => Some(self.guards.rollback.deadline(now, &self.window)),
             EngineTimer::Status => self.status_due_at(),
             EngineTimer::Review => self.beacon.review_at(now, &self.window),
             EngineTimer::Duties => Some(self.duties.deadline(&self.window)),

@@ -27,7 +27,7 @@ fn signed_in(world: &mut World, first: u64) -> usize {
 
 fn engaged(world: &World) -> usize {
     let engines = world.nodes.iter().filter_map(|node| node.engine.as_ref());
-    engines.filter(|engine| engine.withholds() == Some(Reason::Brake)).count()
+    engines.filter(|engine| engine.holds().withholds() == Some(Reason::Brake)).count()
 }
 
 #[test]

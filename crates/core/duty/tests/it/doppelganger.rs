@@ -99,12 +99,12 @@ fn the_node_signs_when_two_epochs_were_quiet() {
     assert_eq!(rejections(&mut node, 10), ["keys_watched"].into());
     assert!(!deletes_marker(&report(&mut node, 2, Some(false))));
     assert_eq!(rejections(&mut node, 26), ["keys_watched"].into());
-    assert!(node.engine.is_checking_for_doppelgangers());
+    assert!(node.engine.holds().is_checking_all());
     let ended = report(&mut node, 3, Some(false));
     assert!(
         deletes_marker(&ended) && ended.has(&EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet))
     );
-    assert!(!node.engine.is_checking_for_doppelgangers());
+    assert!(!node.engine.holds().is_checking_all());
     assert_eq!(rejections(&mut node, 34), [].into());
 }
 
@@ -178,13 +178,13 @@ fn a_verified_attestation_bars_its_validators_until_a_release_and_two_quiet_epoc
     let mut node = connected(2);
     assert!(stored_unchecked(&verify_on_chain(&mut node, 2, &[6, 7], true)).is_some());
     (3..7).for_each(|epoch| _ = report(&mut node, epoch, Some(false)));
-    assert_eq!(node.engine.barred(), [key(6), key(7)].into());
+    assert_eq!(*node.engine.holds().unchecked.barred, [key(6), key(7)].into());
 
     let acknowledged = BrakeRecord { acknowledged_until: Some(Slot(57)), ..BrakeRecord::default() };
     node.step(Input::Brake(acknowledged));
     for slot in [20, 1_000] {
         release_in(&mut node, slot);
-        assert_eq!(node.engine.barred().len(), 2, "{slot}");
+        assert_eq!(node.engine.holds().unchecked.barred.len(), 2, "{slot}");
     }
 
     assert_eq!(stored_unchecked(&release_in(&mut node, 57)), Some(&[key(6), key(7)].into()));
@@ -219,7 +219,7 @@ fn no_epoch_is_quiet_unless_its_blocks_were_searched_up_to_its_end() {
                 node.step(Input::Liveness { epoch, liveness: Some(Liveness::default()) });
             }
         }
-        assert!(node.engine.is_checking_for_doppelgangers(), "{result:?}");
+        assert!(node.engine.holds().is_checking_all(), "{result:?}");
     }
 }
 
@@ -265,7 +265,7 @@ fn a_queued_validator_needs_two_active_epochs_while_the_others_sign() {
     let mut node = checking();
     report_inactive(&mut node, 2, &[6]);
     let passed = report_inactive(&mut node, 3, &[6]);
-    assert!(!deletes_marker(&passed) && !node.engine.is_checking_for_doppelgangers());
+    assert!(!deletes_marker(&passed) && !node.engine.holds().is_checking_all());
     assert_eq!(stored_unchecked(&passed), Some(&[key(6)].into()));
 
     // Validators 6 and 14 attest in this slot.
@@ -282,7 +282,7 @@ fn a_queued_validator_needs_two_active_epochs_while_the_others_sign() {
 #[test]
 fn a_restart_checks_only_the_validators_that_had_not_passed() {
     let mut node = checking_from(StartState { unchecked: Some([key(0)].into()), ..StartState::default() });
-    assert!(!node.engine.is_checking_for_doppelgangers());
+    assert!(!node.engine.holds().is_checking_all());
     assert_eq!(rejections(&mut node, 10), [].into());
 }
 
@@ -347,7 +347,7 @@ fn a_cluster_takes_over_from_the_previous_client_and_checks_only_once() {
     world.run_until_slot(34);
     world.crash(0);
     world.start(0);
-    assert!(!world.nodes[0].engine.as_ref().expect("it runs").is_checking_for_doppelgangers());
+    assert!(!world.nodes[0].engine.as_ref().expect("it runs").holds().is_checking_all());
     world.run_until_slot(36);
     assert!((33..36).all(|slot| !world.checks.published_assignments(attesting(slot)).is_empty()));
 }
@@ -408,7 +408,7 @@ fn after_a_restore_only_epochs_with_confirmed_shares_are_quiet() {
 fn with_shares_in_doubt_a_live_validator_shows_no_removal() {
     let mut node = unconfirmed();
     (2..6).for_each(|epoch| _ = report_on_chain(&mut node, epoch, &[6]));
-    assert!(node.engine.waits_after_restore() && node.engine.barred().is_empty());
+    assert!(node.engine.holds().is_restored && node.engine.holds().unchecked.barred.is_empty());
 }
 
 #[test]
@@ -515,7 +515,7 @@ fn a_restore_does_not_end_the_check_of_split_keys_that_are_still_queued() {
     report_inactive(&mut node, 2, &[6]);
 
     let ended = report_inactive(&mut node, 3, &[6]);
-    assert!(!node.engine.waits_after_restore() && !deletes_marker(&ended));
+    assert!(!node.engine.holds().is_restored && !deletes_marker(&ended));
     assert_eq!(stored_unchecked(&ended), Some(&[key(6)].into()));
 }
 
@@ -531,11 +531,14 @@ fn a_restored_cluster_never_signs_for_a_handed_over_validator_even_during_its_ou
     // The first search also finds what the cluster signed before the restore.
     search(&mut node, 1, &Vec::from_iter(0..settings().validators));
     report_on_chain(&mut node, 2, &[6]);
-    assert!(node.engine.waits_after_restore());
+    assert!(node.engine.holds().is_restored);
 
     let ended = report_on_chain(&mut node, 3, &[6]);
-    assert!(!node.engine.waits_after_restore(), "the other validators sign again");
-    assert_eq!((stored_unchecked(&ended), node.engine.barred()), (Some(&[key(6)].into()), [key(6)].into()));
+    assert!(!node.engine.holds().is_restored, "the other validators sign again");
+    assert_eq!(
+        (stored_unchecked(&ended), (*node.engine.holds().unchecked.barred).clone()),
+        (Some(&[key(6)].into()), [key(6)].into())
+    );
 
     let (unchecked, barred) = (Some([key(6)].into()), [key(6)].into());
     let restarted = checking_from(StartState { unchecked, barred, ..StartState::default() });
@@ -550,13 +553,13 @@ fn a_cluster_that_fails_within_an_epoch_or_has_an_absent_operator_shows_no_remov
     report_on_chain(&mut node, 2, &[]);
     report_on_chain(&mut node, 3, &[5, 6]);
     report_on_chain(&mut node, 4, &[]);
-    assert!(node.engine.waits_after_restore());
+    assert!(node.engine.holds().is_restored);
     assert!(deletes_marker(&report_on_chain(&mut node, 5, &[])));
 
     let mut node = restored();
     node.step(Input::DoubtedPeers([PeerIndex(2)].into()));
     (2..6).for_each(|epoch| _ = report_on_chain(&mut node, epoch, &[6]));
-    assert!(node.engine.waits_after_restore());
+    assert!(node.engine.holds().is_restored);
 }
 
 #[test]
@@ -569,7 +572,7 @@ fn validators_that_all_attest_or_epochs_of_unknown_liveness_show_no_removal() {
         search(&mut unconfirmed, epoch, &[6]);
         assess(&mut unconfirmed, epoch, None);
     }
-    assert!(beside_new_shares.engine.waits_after_restore() && unconfirmed.engine.waits_after_restore());
+    assert!(beside_new_shares.engine.holds().is_restored && unconfirmed.engine.holds().is_restored);
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn status(world: &World, node: usize) -> Option<DuplicateStatus> {
 }
 
 fn withholds(world: &World, node: usize) -> Option<Reason> {
-    world.nodes[node].engine.as_ref().and_then(|engine| engine.withholds())
+    world.nodes[node].engine.as_ref().and_then(|engine| engine.holds().withholds())
 }
 
 fn is_double(event: &EngineEvent) -> bool {

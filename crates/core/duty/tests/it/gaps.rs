@@ -82,17 +82,17 @@ fn a_gap_also_begins_while_the_node_runs() {
 fn an_attestation_on_chain_is_followed_by_two_quiet_epochs_and_is_reported_once_it_costs_a_duty() {
     let (mut node, _) = returning(None);
     node.step(searched(&node, 80, Some(75)));
-    assert!(!is_permitted(&mut node, 82) && node.engine.withholds().is_none());
+    assert!(!is_permitted(&mut node, 82) && node.engine.holds().withholds().is_none());
 
     let wait = GapWait::Attested { epoch: Epoch(9), until: Epoch(12) };
     assert!(node.at(83, 0).has(&EngineEvent::GapWait(Some(wait))));
-    assert_eq!(node.engine.withholds(), Some(Reason::AttestedElsewhere));
+    assert_eq!(node.engine.holds().withholds(), Some(Reason::AttestedElsewhere));
 
     follow(&mut node, 95, |node| searched(node, 95, None));
     assert!(!is_permitted(&mut node, 95));
     assert!(node.at(96, 0).permits().is_empty(), "the other signer could still sign for that epoch");
     follow(&mut node, 96, |node| searched(node, 96, None));
-    assert!(is_permitted(&mut node, 96) && node.engine.withholds().is_none());
+    assert!(is_permitted(&mut node, 96) && node.engine.holds().withholds().is_none());
 }
 
 #[test]

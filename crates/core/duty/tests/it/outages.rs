@@ -159,6 +159,6 @@ fn a_node_that_cannot_finish_its_rollback_check_wakes_a_few_times_a_slot_and_sig
             wakes += 1;
             assert!(wakes < 40 * 40, "{peers} peers: more than forty wake-ups a slot");
         }
-        assert_eq!(scene.node.engine.withholds(), Some(Reason::LedgerUnwitnessed), "{peers} peers");
+        assert_eq!(scene.node.engine.holds().withholds(), Some(Reason::LedgerUnwitnessed), "{peers} peers");
     }
 }

@@ -53,7 +53,7 @@ fn signed(world: &World, since: usize, duty: fn(u64) -> Duty) -> Vec<u64> {
 }
 
 fn withholds(world: &World) -> Option<Reason> {
-    world.nodes[NODE].engine.as_ref().and_then(duty::Engine::withholds)
+    world.nodes[NODE].engine.as_ref().and_then(|engine| engine.holds().withholds())
 }
 
 #[test]

@@ -116,8 +116,11 @@ fn a_peer_cannot_have_seen_more_than_the_next_slot() {
 #[test]
 fn nothing_is_signed_before_peers_have_reported_what_they_saw() {
     let mut node = doubtful();
-    assert_eq!(node.engine.withholds(), Some(Reason::LedgerUnwitnessed));
-    assert_eq!(node.engine.start_check().map(|check| (check.response_count, check.needed)), Some((0, 2)));
+    assert_eq!(node.engine.holds().withholds(), Some(Reason::LedgerUnwitnessed));
+    assert_eq!(
+        node.engine.holds().rollback_check.map(|check| (check.response_count, check.needed)),
+        Some((0, 2))
+    );
     node.at(10, 4_000);
     let value = node.vote(10, 0);
     assert!(node.decided(DUTY, &value).permits().is_empty());
@@ -128,7 +131,7 @@ fn nothing_is_signed_before_peers_have_reported_what_they_saw() {
     let peers = [1, 2].map(PeerIndex).to_vec();
     assert!(trusted.has(&EngineEvent::LedgerTrusted(TrustReason::Peers(peers.clone()))), "{trusted:?}");
     assert!(raises_floors(&trusted) && trusted.permits().is_empty(), "the ledger learns of it first");
-    assert_eq!((node.engine.peers_that_responded(), node.engine.start_check()), (peers, None));
+    assert_eq!((node.engine.peers_that_responded(), node.engine.holds().rollback_check), (peers, None));
     assert_eq!(node.step(Input::FastForwarded(Ok(vec![]))).permits().len(), 1);
 }
 
@@ -187,7 +190,7 @@ fn what_this_process_has_signed_is_no_alarm_when_a_late_peer_reports_it() {
     let mut node = doubtful();
     [1, 2].into_iter().for_each(|peer| _ = reports(&mut node, peer, NOTHING));
     node.at(10, 4_000);
-    assert_eq!(node.engine.withholds(), None);
+    assert_eq!(node.engine.holds().withholds(), None);
     let value = node.vote(10, 0);
     let decided = node.decided(DUTY, &value);
     node.carry_out(&decided);
@@ -230,7 +233,7 @@ fn a_node_that_cannot_have_signed_before_queries_nobody() {
         let node = Node::started_from(&StartState::default(), &settings(), (0, ms), |config| {
             (config.peers, config.threshold) = (peers, qbft::quorum(peers));
         });
-        node.engine.withholds()
+        node.engine.holds().withholds()
     };
     assert_eq!(withholds(-1, 4), None, "the chain has not begun");
     assert_eq!(withholds(0, 4), Some(Reason::LedgerUnwitnessed));
@@ -286,7 +289,7 @@ fn a_node_that_runs_twice_names_who_says_so_and_the_other_process() {
     assert!(reported(0).events().is_empty() && reported(4).events().is_empty(), "they are no peers");
     assert!(reported(1).has(&runs_twice(DuplicateStatus::Unconfirmed, &[1])));
     assert!(reported(3).has(&runs_twice(DuplicateStatus::Newer, &[1, 3])));
-    assert_eq!(node.engine.withholds(), Some(Reason::RunTwice));
+    assert_eq!(node.engine.holds().withholds(), Some(Reason::RunTwice));
     node.at(10, 4_000);
     let value = node.vote(10, 0);
     let decided = node.decided(DUTY, &value);

@@ -112,7 +112,7 @@ fn a_clean_restart_is_trusted_within_a_second_and_never_an_alarm() {
         }
         world.run_until_slot(30);
         for node in 0..4 {
-            assert_eq!(world.nodes[node].engine.as_ref().and_then(|engine| engine.withholds()), None);
+            assert_eq!(world.nodes[node].engine.as_ref().and_then(|engine| engine.holds().withholds()), None);
             let alarm = |event: &EngineEvent| {
                 matches!(
                     event,
@@ -139,13 +139,17 @@ fn a_node_that_can_query_nobody_refuses_and_says_why() {
     comes_back_with(&mut world, copy);
     world.run_until_slot(14);
     assert_eq!(
-        world.nodes[NODE].engine.as_ref().and_then(|engine| engine.withholds()),
+        world.nodes[NODE].engine.as_ref().and_then(|engine| engine.holds().withholds()),
         Some(Reason::LedgerUnwitnessed)
     );
     assert_eq!(world.signed_since(NODE, sent), []);
     world.heal();
     world.run_until_slot(16);
-    assert_eq!(world.nodes[NODE].engine.as_ref().and_then(|engine| engine.withholds()), None, "it can now");
+    assert_eq!(
+        world.nodes[NODE].engine.as_ref().and_then(|engine| engine.holds().withholds()),
+        None,
+        "it can now"
+    );
     world.run_until_slot(20);
     world.assert_nothing_missed(15..19);
 }
@@ -301,7 +305,7 @@ fn a_peer_that_was_cut_off_does_not_vouch_for_an_old_ledger() {
         world.run_until_slot(31);
         let engine = world.nodes[NODE].engine.as_ref().expect("it runs");
         assert_eq!(
-            (engine.peers_that_responded().len(), engine.withholds()),
+            (engine.peers_that_responded().len(), engine.holds().withholds()),
             (2, Some(Reason::LedgerUnwitnessed))
         );
         world.run_until_slot(36);

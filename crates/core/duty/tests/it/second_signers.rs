@@ -20,7 +20,7 @@ fn reports(node: &mut Node, peer: u8, seen: &[Evidence], confirmed: &[Evidence])
         confirmed: confirmed.iter().copied().collect(),
     };
     node.step(Input::Message { from: PeerIndex(peer), message: PeerMessage::Evidence(report) });
-    node.engine.withholds() == Some(Reason::Brake)
+    node.engine.holds().withholds() == Some(Reason::Brake)
 }
 
 fn suspicion(outputs: &Outputs) -> Option<Evidence> {

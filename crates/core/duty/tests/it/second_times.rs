@@ -28,7 +28,7 @@ fn running(trusts_ledger: bool) -> Scene {
         scene.peer_reports(peer, Watermarks::new());
     }
     scene.step(sim::world::head_slot(9));
-    assert_eq!(scene.node.engine.withholds(), None);
+    assert_eq!(scene.node.engine.holds().withholds(), None);
     scene
 }
 
@@ -78,7 +78,7 @@ fn older_process_comes_and_goes(scene: &mut Scene, epoch: u64, responses_meanwhi
     let first = epoch * 8;
     go_to(scene, first, 0);
     report(scene, &[1, 2], Some(OLDER));
-    assert_eq!(scene.node.engine.withholds(), Some(Reason::RunTwice), "epoch {epoch}");
+    assert_eq!(scene.node.engine.holds().withholds(), Some(Reason::RunTwice), "epoch {epoch}");
     if responses_meanwhile {
         // These replies do not cover what the other process signs afterwards.
         (1..4).for_each(|peer| scene.peer_reports(peer, Watermarks::new()));
@@ -89,7 +89,7 @@ fn older_process_comes_and_goes(scene: &mut Scene, epoch: u64, responses_meanwhi
     report(scene, &[1, 2], Some(OLDER));
     assert!(!signs(scene, DutyKind::Attester) && !signs(scene, DutyKind::Proposer), "epoch {epoch}");
     go_to(scene, first + 3, 4_000);
-    assert_eq!(scene.node.engine.withholds(), Some(Reason::LedgerUnwitnessed), "epoch {epoch}");
+    assert_eq!(scene.node.engine.holds().withholds(), Some(Reason::LedgerUnwitnessed), "epoch {epoch}");
     assert!((1..4).all(|peer| requests(scene, peer)), "epoch {epoch}: all peers are asked again");
 }
 
@@ -133,7 +133,11 @@ fn each_time_no_peer_reports_the_node_signs_only_above_what_the_older_process_ca
                 assert_eq!(signed, (slot > epoch * 8 + 4, slot >= epoch * 8 + 8), "slot {slot}");
             }
             go_to(&mut scene, epoch * 8 + 24, 0);
-            assert_eq!(scene.node.engine.start_check(), None, "epoch {epoch}: two epochs have passed");
+            assert_eq!(
+                scene.node.engine.holds().rollback_check,
+                None,
+                "epoch {epoch}: two epochs have passed"
+            );
         }
     }
 }
@@ -171,7 +175,7 @@ fn each_time_a_newer_process_appears_the_node_goes_on_and_learns_what_that_has_s
         report(&mut scene, &[1, 2], Some(NEWER));
         scene.wait(6_000);
         assert!((1..4).all(|peer| requests(&scene, peer)), "epoch {epoch}");
-        assert_eq!(scene.node.engine.withholds(), None, "epoch {epoch}");
+        assert_eq!(scene.node.engine.holds().withholds(), None, "epoch {epoch}");
         (1..4).for_each(|peer| scene.peer_reports(peer, votes_of(epoch)));
         go_to(&mut scene, epoch * 8 + 2, 4_000);
         assert!(!signs(&mut scene, DutyKind::Attester), "epoch {epoch}: the other process has voted");

@@ -117,6 +117,11 @@ fn release_barred(arguments: &SlashingResume, record: &mut BrakeRecord) -> anyho
     record.bars_released_in = current_slot(&arguments.node);
     store::brake::write_acknowledged(&data, record)?;
     ledger_setup::release_barred_validators(&data)?;
+    if record.bars_released_in.is_none() {
+        terminal::say(
+            "A running node cannot learn of this release, because the chain's settings are unreadable. Restart it.",
+        )?;
+    }
     terminal::say(&format!(
         "Released {validators} on this node. Signing starts after a new doppelganger check, once enough operators have done the same."
     ))?;

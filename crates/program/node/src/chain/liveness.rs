@@ -17,7 +17,8 @@ impl ChainClient {
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
         let liveness = self.query_liveness(epoch).await;
 
-        let doubts_shares = self.config.status.read(|state| state.is_restored && !state.are_shares_confirmed);
+        let doubts_shares =
+            self.config.status.read(|state| state.holds.is_restored && !state.are_shares_confirmed);
         if doubts_shares && liveness.as_ref().is_some_and(|liveness| liveness.live.is_empty()) {
             tracing::warn!(
                 topic = "backup", %epoch,

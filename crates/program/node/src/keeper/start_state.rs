@@ -4,8 +4,6 @@
 //! `reconfiguration::start` decides which checks are needed, and the node runs them later. This module logs the decision, and updates the
 //! files that mark a check as pending.
 
-use std::collections::BTreeSet;
-
 use cluster::{GroupKey, Lock};
 use duty::StartState;
 use eth::Spec;
@@ -52,8 +50,6 @@ pub(super) fn decide(
         );
     }
     let runs_doppelganger_check = set_up_doppelganger_check(config, spec, precautions)?;
-    let barred = ledger_setup::barred_validators(&config.data);
-    log_barred(&barred);
 
     Ok(StartState {
         trusts_ledger: precautions.trusts_ledger,
@@ -61,7 +57,7 @@ pub(super) fn decide(
         unchecked: runs_doppelganger_check
             .then(|| ledger_setup::unchecked_validators(&config.data))
             .flatten(),
-        barred,
+        barred: ledger_setup::barred_validators(&config.data),
         is_restored: precautions.is_restored,
         has_ceremony_keys: !ledger_setup::are_keys_split(&config.data) && lock.definition.imports() == 0,
         checks_gaps: config.checks_gaps(),
@@ -70,7 +66,7 @@ pub(super) fn decide(
 }
 
 /// Tells the operator what to do about validators that attested elsewhere during the doppelganger check.
-pub(crate) fn log_barred(barred: &BTreeSet<GroupKey>) {
+pub(crate) fn log_barred<'a>(barred: impl Iterator<Item = &'a GroupKey>) {
     for validator in barred {
         tracing::error!(
             topic = "ledger", %validator,

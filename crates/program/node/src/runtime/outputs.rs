@@ -138,18 +138,9 @@ impl Runtime {
         }
     }
 
-    fn store_unchecked(&mut self, validators: &BTreeSet<GroupKey>) {
-        // From here on, the check is only about other clients.
-        self.parts.status.update(|state| state.is_restored = false);
-
-        let known = std::mem::replace(&mut self.barred, self.parts.engine.barred());
-        let barred = &self.barred;
-        crate::keeper::start_state::log_barred(&(barred - &known));
-        if barred.is_empty() && !known.is_empty() {
-            self.parts.status.note_risk(diagnosis::risk::Risk::OtherClient, false);
-        }
-
-        match ledger_setup::write_unchecked_validators(&self.parts.data, validators, barred) {
+    fn store_unchecked(&self, validators: &BTreeSet<GroupKey>) {
+        let barred = self.parts.engine.holds().unchecked.barred;
+        match ledger_setup::write_unchecked_validators(&self.parts.data, validators, &barred) {
             Ok(()) => self.end_restore(),
             Err(error) => tracing::warn!(
                 topic = "ledger", %error,
@@ -171,7 +162,8 @@ impl Runtime {
     /// Deletes the file that marks the node as restored from a backup, once both startup checks have finished. One asks the peers whether
     /// the slashing protection database is missing signatures, and the other is the doppelganger check.
     fn end_restore(&self) {
-        if self.parts.engine.start_check().is_none() && !self.parts.engine.waits_after_restore() {
+        let holds = self.parts.engine.holds();
+        if holds.rollback_check.is_none() && !holds.is_restored {
             store::backups::remove_restored_marker(&self.parts.data);
         }
     }

@@ -5,13 +5,13 @@ use std::time::Duration;
 use diagnosis::Readiness;
 use diagnosis::explanation::rollback_check;
 use diagnosis::forks::GapKinds;
-use diagnosis::risk::Risk;
 use duty::Input;
 use store::clock::WARN_DRIFT_NS;
 use store::ticks::Rest;
 use tokio::time::Instant;
 
 use super::{Components, Runtime};
+use crate::keeper::start_state::log_barred;
 
 /// How often the node's monotonic clock is compared with the system time.
 pub(super) const CLOCK_CHECK: Duration = Duration::from_secs(1);
@@ -89,16 +89,6 @@ impl Runtime {
         let repaired_slot = self.parts.status.read(|state| state.attempts.repaired_slot());
         self.parts.host.set_repaired_slot(repaired_slot.map(|slot| slot.0));
 
-        let unchecked = self.parts.engine.count_unchecked_attesters();
-        if self.parts.status.read(|state| state.unchecked_attesters) != unchecked {
-            self.parts.status.update(|state| state.unchecked_attesters = unchecked);
-        }
-
-        // A bar outlasts the other client's attestations.
-        if !self.parts.engine.barred().is_empty() {
-            self.parts.status.note_risk(Risk::OtherClient, true);
-        }
-
         let is_unable = self.cannot_use_shares();
         self.parts.peer_reports.update(self.parts.me, |own| own.is_unable = is_unable);
     }
@@ -112,45 +102,41 @@ impl Runtime {
     /// If an external validator client holds the shares, false does not prove that they work. Only the client's attestations can show that.
     fn cannot_use_shares(&self) -> bool {
         let Components { engine, own_signing, keys, .. } = &self.parts;
+        let holds = engine.holds();
         let lacks_shares = own_signing
             .as_ref()
             .is_some_and(|own| own.signers().assignment().validator_count() < keys.validator_count());
-        lacks_shares || engine.withholds().is_some() || engine.is_checking_for_doppelgangers()
+        lacks_shares || holds.withholds().is_some() || holds.is_checking_all()
     }
 
-    /// Copies these facts from the duty engine to the node's status and metrics:
-    ///
-    /// - Whether the engine is withholding attestations as a precaution against slashing.
-    /// - Whether the doppelganger check holds back all active validators.
-    /// - The progress of the startup check that the slashing protection database is up to date, such as how many peers have responded.
-    pub(super) fn note_withheld(&mut self) {
-        let check = self.parts.engine.start_check();
-        if check != self.start_check {
-            let is_late = self.parts.clock.now().0 > self.began.0 + self.parts.spec.slot_duration_ns() / 4;
-            self.start_check = check;
-            self.parts.status.update(|state| state.start_check = check);
-            self.parts.metrics.votes_from(check.map_or(0, |check| check.votes_from.0));
-            // With running peers the check takes less than a second.
-            if is_late && let Some(check) = check {
-                tracing::warn!(
-                    topic = "witness",
-                    text = rollback_check(&check).text(),
-                    "Waiting for the startup slashing protection check"
-                );
-            }
+    /// Copies what the engine holds back to the status, the metrics and the log.
+    pub(super) fn note_holds(&mut self) {
+        let holds = self.parts.engine.holds();
+        if holds == self.holds {
+            return;
         }
-        let is_checking = self.parts.engine.is_checking_for_doppelgangers();
-        if is_checking != self.is_checking_for_doppelgangers {
-            self.is_checking_for_doppelgangers = is_checking;
-            self.parts.status.update(|state| state.is_checking_for_doppelgangers = is_checking);
+        let known = std::mem::replace(&mut self.holds, holds.clone());
+
+        self.parts.metrics.votes_from(holds.rollback_check.map_or(0, |check| check.votes_from.0));
+        self.parts.metrics.withhold(holds.withholds().is_some());
+        log_barred(holds.unchecked.barred.difference(&known.unchecked.barred));
+
+        // With running peers the check takes less than a second.
+        let is_late = self.parts.clock.now().0 > self.began.0 + self.parts.spec.slot_duration_ns() / 4;
+        if let Some(check) =
+            holds.rollback_check.filter(|check| is_late && known.rollback_check != Some(*check))
+        {
+            tracing::warn!(
+                topic = "witness",
+                text = rollback_check(&check).text(),
+                "Waiting for the startup slashing protection check"
+            );
         }
-        let withheld = self.parts.engine.withholds();
-        if withheld != self.withheld {
-            self.withheld = withheld;
+
+        if holds.withholds() != known.withholds() {
             store::ticks::wake();
-            self.parts.status.update(|state| state.withheld = withheld);
-            self.parts.metrics.withhold(withheld.is_some());
         }
+        self.parts.status.update(|state| state.set_holds(holds));
     }
 
     /// Updates the metrics, the log and the status when a new slot has begun. In an epoch's first slot, also compacts the slashing

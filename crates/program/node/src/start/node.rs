@@ -159,8 +159,8 @@ impl Node {
         let remembering = StartState { peer_memory: Some(watermark_file.load()), ..start.clone() };
         let engine = Engine::new(settings::engine(config, membership, spec), &remembering, began);
         status.update(|state| {
-            state.is_restored = start.is_restored;
-            state.is_checking_for_doppelgangers = engine.is_checking_for_doppelgangers();
+            state.was_restored = start.is_restored;
+            state.set_holds(engine.holds());
         });
         let (peer_watermarks, latest) = watch::channel(PeerMemory::default().into());
         let writers = Tasks(vec![(

@@ -7,7 +7,6 @@ use std::time::Duration;
 use diagnosis::observations::POLL_INTERVAL;
 use diagnosis::risk::Risk;
 use diagnosis::{Facts, Identity};
-use duty::Reason;
 use eth::Spec;
 use qbft::PeerIndex;
 use store::clock::Clock;
@@ -51,8 +50,7 @@ pub(crate) async fn peers(
                 readings.iter().filter_map(|(peer, read)| Some((*peer, read.round_trip?))).collect();
             state.is_reached_from_outside = host.is_reached_from_outside();
             // The brake mostly stops the peers too, and they are released one by one.
-            state.withheld == Some(Reason::Brake)
-                || connected.iter().any(|peer| state.peers.says_unable(*peer))
+            !state.holds.brake.is_empty() || connected.iter().any(|peer| state.peers.says_unable(*peer))
         });
         if awaits_recovery {
             ticks::wake();
