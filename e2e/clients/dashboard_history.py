@@ -122,6 +122,9 @@ class Examination:
         self.expect("#earned .total p", "(.*)", lambda: eth(total("earned_gwei")))
         self.expect("#earned .facts", r"Execution rewards (.*)", lambda: eth(total("execution_reported_gwei")))
         self.expect("#earned .facts", r"Blocks (\d+)", lambda: str(total("blocks")))
+        self.expect(
+            "#earned .facts", r"Total (\S+ ETH)", lambda: eth(total("earned_gwei") + total("execution_reported_gwei"))
+        )
 
     def chart(self, name: str) -> None:
         def bars() -> list[str]:
@@ -136,6 +139,26 @@ class Examination:
         self.browser.press(f"#period-{name}", ENTER)
         self.compare(f"the chart of the {name}", titles, bars)
 
+    def year(self) -> None:
+        def weeks() -> list[str]:
+            days = [day["earned_gwei"] for day in self.report(PERIODS["all"])["days"]]
+            return [eth(sum(days[max(end - 7, 0) : end])) for end in reversed(range(len(days), 0, -7))]
+
+        def amounts() -> list[str]:
+            titles = (" ".join(title.split()) for title in self.all_of(".plot > div", "title"))
+            return [title.partition(": ")[2].partition(" of ")[0] for title in titles]
+
+        self.browser.press("#period-all", ENTER)
+        self.compare("the chart of the year", amounts, weeks)
+
+    def tabs(self) -> None:
+        """A browser has six connections to one server."""
+        first = self.browser.call("GET", "/window")
+        for _ in range(7):
+            self.browser.call("POST", "/window", {"handle": self.browser.call("POST", "/window/new", {})["handle"]})
+            self.open()
+        self.browser.call("POST", "/window", {"handle": first})
+
     def earnings(self) -> None:
         # At any time, one of these zones has another date than UTC.
         for zone in ("Pacific/Kiritimati", "Pacific/Pago_Pago"):
@@ -145,6 +168,8 @@ class Examination:
                 self.period(name)
             for name in ("week", "month"):
                 self.chart(name)
+
+        self.year()
 
         totals = {self.report(days)["total"]["earned_gwei"] for days in PERIODS.values()}
         self.compare("different periods", lambda: len(totals), lambda: len(PERIODS))
@@ -205,7 +230,9 @@ class Examination:
         self.browser.run(
             TOLD % f"told.banner.problems = [{{ severity: 'warn', cause: 'A.', help: 'Run `{command}`.' }}]"
         )
-        self.require("document.querySelector('#problems').offsetHeight < 80")
+        self.browser.press("#problems code", "")
+        self.require("getSelection().toString().trim()", command.strip())
+        self.require("[...document.querySelector('#problems code').getClientRects()].every((it) => it.right <= innerWidth)")
         self.require("document.documentElement.scrollWidth <= innerWidth")
 
         self.browser.run(TOLD % SHORT_EPOCHS)
@@ -213,6 +240,11 @@ class Examination:
         self.require(f"{marks}.filter((it) => it.getBoundingClientRect().width >= 1).length", MISSES)
         self.browser.press("#epoch", LEFT)
         self.expect("#epoch-details", r"^(Epochs) \d+ to \d+, .* included$", lambda: "Epochs")
+
+        chosen = self.browser.text("#epoch-details").partition(",")[0]
+        for _ in range(5):
+            self.browser.run(TOLD % "told.epoch += 1")
+        self.expect("#epoch-details", "^([^,]*)", lambda: chosen)
 
     def grid(self) -> None:
         focused = "document.activeElement.value?.split('/')[1]"
@@ -227,6 +259,12 @@ class Examination:
         self.browser.run(TOLD % "told.duties = told.duties.filter((it) => it.kind !== 'proposer')")
         self.require(focused, "attester")
 
+        self.browser.run(TOLD % "told.duties = Array.from({ length: 30 }, (_, ago) => ({ ...told.duties[0], slot: told.slot - ago }))")
+        self.browser.press("#grid .row .slot:last-child button", LEFT * 15)
+        self.require(
+            "document.activeElement.getBoundingClientRect().left + 1 >= document.querySelector('#grid .label').getBoundingClientRect().right"
+        )
+
     def next_duty(self) -> None:
         self.browser.run(TOLD % "told.next = { attestation: told.slot + 9, proposals: [[told.slot + 2, 1]] }")
         self.expect("#tiles", r"Next duty (\w+ in \d+ seconds \w+)", lambda: "Proposal in 24 seconds Attestation")
@@ -240,6 +278,7 @@ class Examination:
         for complaint in self.browser.complaints():
             self.fault(complaint)
 
+        self.tabs()
         self.next_duty()
         self.phone()
         self.grid()

@@ -99,7 +99,7 @@ for i in 0 2 3; do
 done
 at client combine --yes --recipient-key-file owner.key --share-file 0.shares --share-file 2.shares --share-file 3.shares --output-dir returned
 set_up_client returned after
-history import returned/signing-history.json
+history import returned-history/signing-history.json
 start_client
 
 wait_for $((7 * epoch)) "the validator client attesting" has_attested_in $((last_epoch + 1)) $((last_epoch + 7))

@@ -55,7 +55,7 @@ stop "${pids[@]}"
 (on client "$phalanx" combine --yes --node-dir ../0/.charon --node-dir ../1/.charon --node-dir ../2/.charon) >>"$dir/client/log" 2>&1
 python3 -B "$e2e/lib/keystores.py" "$dir/client/validator_keys" "$dir/client/lighthouse"
 mv "$dir/client/lighthouse/keystores" "$dir/client/lighthouse/validators"
-history import validator_keys/signing-history.json
+history import validator_keys-history/signing-history.json
 start_client
 let_pass 4
 

@@ -27,6 +27,7 @@ services:
       BACKUP_PASSPHRASE: ""
       EXTRA_OPTS: ""
       PHALANX_MONITORING_ADDRESS: "0.0.0.0:3620"
+      PHALANX_LOCAL_HOSTS_ONLY: "true"
     ports:
       - "3610:3610/tcp"
       - "3610:3610/udp"

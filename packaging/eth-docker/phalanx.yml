@@ -23,6 +23,7 @@ services:
       PHALANX_BUILDER_API: ${EPBS_BUILDERS:-false}
       PHALANX_LOG_LEVEL: ${LOG_LEVEL:-info}
       PHALANX_MONITORING_ADDRESS: 0.0.0.0:3620
+      PHALANX_LOCAL_HOSTS_ONLY: "true"
       PHALANX_NETWORK: ${NETWORK}
       PHALANX_NO_VALIDATOR_API: "true"
       # eth-docker's variable for the port of a distributed validator. Peers are told the inner port, so both are the same.

@@ -88,7 +88,7 @@ const CONSENT: Rule = Rule {
         ("phalanx/src/command/exit/sign.rs", "`exit sign`"),
         ("phalanx/src/command/fee_recipient/sign.rs", "`fee-recipient sign`"),
         ("phalanx/src/command/deposit/sign.rs", "`deposit sign`"),
-        ("phalanx/src/command/changes/consent.rs", "`suggest` and `approve`"),
+        ("phalanx/src/command/changes/review.rs", "`suggest` and `approve`"),
         ("devnet/src/vc/", "the validator client of a test network"),
     ],
 };
@@ -107,6 +107,7 @@ const SIBLINGS: Rule = Rule {
         ("phalanx/src/arguments/", "finds the data directory"),
         ("phalanx/src/settings/", "finds the data directory"),
         ("phalanx/src/command/backup.rs", "the backup's file"),
+        ("phalanx/src/command/combine.rs", "the history lies beside the output directory"),
         ("phalanx/src/command/edit.rs", "its journal lies beside the node's key"),
     ],
 };

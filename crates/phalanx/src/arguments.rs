@@ -44,8 +44,8 @@ use url::Url;
 
 pub(crate) use backup::{Backup, Restore};
 pub(crate) use changes::{
-    Approve, Approver, Changes, Chosen, Decline, Delimiter, ExistingKeys, ExitFiles, FeeTable, InviteFlags,
-    Suggest, SuggestFlags,
+    Approve, Approver, BuilderFlags, Changes, Chosen, Decline, Delimiter, ExistingKeys, ExitFiles, FeeTable,
+    InviteFlags, Suggest, SuggestFlags,
 };
 pub(crate) use cluster_files::{
     Cluster, ClusterMerge, ClusterShow, ClusterSign, ClusterTypedData, ClusterVerify, Wallets,
@@ -58,7 +58,7 @@ pub(crate) use dkg::{CeremonyFlags, CharonVersion, Dkg, KeymanagerFlags, PeerFla
 pub(crate) use edit::{Edit, EditFlags};
 pub(crate) use exit::{Exit, ExitBroadcast, ExitDrop, ExitList, ExitSign};
 pub(crate) use fee_recipient::{FeeRecipient, FeeRecipientApply, FeeRecipientSign};
-pub(crate) use fleet::{Fleet, FleetChoice, FleetFlags, FleetSuggest};
+pub(crate) use fleet::{Fleet, FleetChoice, FleetConsent, FleetFlags, FleetSuggest};
 pub(crate) use keys::{Keys, KeysDropFormer, KeysEncrypt, KeysExport, KeysPlace, RemovedValidators};
 pub(crate) use notify::{Notify, NotifyTest};
 pub(crate) use rehearsal::{REHEARSAL_ADDRESS, Rehearsal, RehearsalPace};
@@ -411,6 +411,9 @@ pub(crate) struct Run {
     /// Listen address for the dashboard, metrics and health checks
     #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
     pub(crate) monitoring_address: SocketAddr,
+    /// Refuse HTTP requests under public host names, which web pages can use to read this node [default: true on loopback addresses]
+    #[arg(long, env = "PHALANX_LOCAL_HOSTS_ONLY", value_name = "BOOL", value_parser = clap::builder::BoolishValueParser::new())]
+    pub(crate) local_hosts_only: Option<bool>,
 
     /// P2P listen addresses (TCP and QUIC). If unset, the node only makes outgoing connections
     #[arg(long, env = "PHALANX_P2P_TCP_ADDRESS", value_parser = listen_address, value_delimiter = ',', help_heading = "Peers")]
@@ -488,6 +491,9 @@ pub(crate) struct CreateCluster {
     /// Directory containing the existing keystores (keystore-*.json with keystore-*.txt)
     #[arg(long, env = "PHALANX_SPLIT_KEYS_DIR", help_heading = "Existing keys")]
     pub(crate) split_keys_dir: Option<PathBuf>,
+    /// File containing the password for existing keystores that have no password file
+    #[arg(long, value_name = "FILE", help_heading = "Existing keys")]
+    pub(crate) split_keys_password_file: Option<PathBuf>,
     /// EIP-3076 files with the full signing history of the existing keys, comma-separated. Stop the validator clients before you export
     /// these files
     #[arg(

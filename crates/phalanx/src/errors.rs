@@ -18,6 +18,17 @@ pub(crate) fn wrong_usage(why: impl Into<Explanation>) -> anyhow::Error {
     WrongUsage(why.into()).into()
 }
 
+/// A refusal that ends by itself, when another change has finished.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Busy(pub(crate) Explanation);
+
+/// Tells a refusal that is worth another try from any other failure.
+pub(crate) fn kind(error: &anyhow::Error) -> FailureKind {
+    let is_conflict = matches!(error.downcast_ref(), Some(reconfiguration::Rejection::Conflict(_)));
+    if is_conflict || error.is::<Busy>() { FailureKind::Busy } else { FailureKind::Failed }
+}
+
 /// Extension trait that adds a `help:` line to a result's error.
 pub(crate) trait Help<T> {
     fn help(self, help: impl Into<String>) -> anyhow::Result<T>;
@@ -48,6 +59,9 @@ fn explain_alone(error: &(dyn Error + 'static)) -> Explanation {
         return explanation.clone();
     }
     if let Some(WrongUsage(explanation)) = error.downcast_ref() {
+        return explanation.clone();
+    }
+    if let Some(Busy(explanation)) = error.downcast_ref() {
         return explanation.clone();
     }
     if let Some(help) = error.downcast_ref::<io::Error>().and_then(custody::help) {
@@ -99,7 +113,7 @@ pub(crate) fn with_help_lines(mut message: String, help_lines: &[String]) -> Str
 /// Prints an error to stderr, for commands that continue afterwards or choose their own exit code.
 pub(crate) fn print(error: &anyhow::Error) {
     let explanation = explain(error);
-    json::set_error(FailureKind::Failed, &explanation);
+    json::set_error(kind(error), &explanation);
     eprintln!("{}", lines(&explanation));
 }
 

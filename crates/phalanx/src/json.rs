@@ -46,6 +46,8 @@ pub(crate) enum FailureKind {
     Usage,
     /// The running node did not respond.
     NodeUnreachable,
+    /// Another change is in the way, so the same command can succeed later.
+    Busy,
     Failed,
 }
 

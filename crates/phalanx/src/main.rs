@@ -133,7 +133,7 @@ fn end_with(error: &anyhow::Error, settings: &Settings) -> ExitCode {
     let kind = match *explanation.about {
         _ if is_final => FailureKind::Usage,
         About::MissingStatus => FailureKind::NodeUnreachable,
-        _ => FailureKind::Failed,
+        _ => errors::kind(error),
     };
     let explanation = settings.with_help(explanation);
     json::set_error(kind, &explanation);

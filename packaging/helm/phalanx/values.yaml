@@ -34,6 +34,7 @@ maintenance: []
 # The flags of `phalanx run` without their dashes, for all nodes. Each node needs beacon-node-endpoints.
 settings:
   log-format: json
+  local-hosts-only: true
   no-validator-api: true
   validator-keys-dir: /secrets
 

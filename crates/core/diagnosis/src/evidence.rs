@@ -10,6 +10,7 @@ use crate::facts::{Age, Facts};
 use crate::findings::remembered;
 use crate::losses::is_missed;
 use crate::readiness::Readiness;
+use crate::removed::RemovedState;
 use crate::risk::{Degradation, Risk};
 use crate::status::{NodeState, Subject, Verdict};
 
@@ -91,6 +92,10 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
         Subject::LidoFees => !facts.stages.is_empty(),
         Subject::BuilderSetting => facts.lacks_builder_setting == Some(false),
         Subject::Permissions => facts.exposed_secrets.is_some(),
+        Subject::RemovedValidator => facts
+            .removed
+            .as_ref()
+            .is_some_and(|all| all.iter().all(|validator| validator.state != RemovedState::Unknown)),
         Subject::Disk => facts.free_bytes.is_some(),
         Subject::ForkReadiness => !facts.is_fork_test_pending,
         // The warning also disappears once the key shares have expired, but that is no recovery.

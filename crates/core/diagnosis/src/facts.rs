@@ -68,6 +68,8 @@ pub struct Facts {
     /// their start and end a little later than this node's.
     pub may_peers_be_checking: bool,
     pub unchecked: duty::Unchecked,
+    /// `None` until the node has listed them.
+    pub removed: Option<std::sync::Arc<[crate::removed::RemovedValidator]>>,
 
     /// Whether this node is ready to perform validator duties and, if not, why.
     pub readiness: Readiness,

@@ -11,6 +11,7 @@ mod own_node;
 mod peers;
 mod permissions;
 mod proposer_config;
+mod removed;
 mod risks;
 mod tasks;
 
@@ -57,6 +58,7 @@ pub(crate) fn problems(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     problems.extend(income::missed_duties(facts, nodes));
     problems.extend(beacon_nodes::late_heads(facts));
     problems.extend(income::poor_rewards(facts, nodes));
+    problems.extend(removed::silent(facts));
     problems.extend(facts.lido.wrong_fees.as_ref().map(of_lido_fees));
     problems.extend(income::broken_trust(facts));
     problems.extend(beacon_nodes::degradations(facts));

@@ -44,7 +44,6 @@ pub struct History {
     /// The validators under the doppelganger check.
     pub(crate) unchecked: std::sync::Arc<BTreeSet<GroupKey>>,
     pub acknowledged: BTreeSet<ValidatorIndex>,
-    pub(crate) changes: u64,
     pub(crate) started: Option<Time>,
 }
 
@@ -294,7 +293,6 @@ impl History {
                 if report.missed == Some(Reason::StartedLate) && report.duty.kind != DutyKind::Proposer =>
             {
                 self.duties.remove(&report.duty);
-                self.count_change();
             }
             EngineEvent::Over(report) => {
                 if let Some(reason) = report.missed {
@@ -347,7 +345,6 @@ impl History {
         if let Some(steps) = self.duties.get_mut(&duty) {
             note(&mut steps.inclusion);
         }
-        self.count_change();
     }
 
     pub fn set_validators(&mut self, validators: Arc<[ChainValidator]>) {
@@ -357,7 +354,6 @@ impl History {
             .map(|validator| validator.key)
             .collect();
         self.validators = validators;
-        self.count_change();
     }
 
     pub fn validators(&self) -> Arc<[ChainValidator]> {
@@ -366,15 +362,6 @@ impl History {
 
     pub fn leader_of_block(&self, slot: Slot) -> Option<PeerIndex> {
         self.duties.get(&Duty::new(slot, DutyKind::Proposer))?.leader
-    }
-
-    /// Returns a counter that increases whenever this history changes, so that the dashboard knows when to reload.
-    pub fn changes(&self) -> u64 {
-        self.changes
-    }
-
-    pub(crate) fn count_change(&mut self) {
-        self.changes += 1;
     }
 
     pub(crate) fn step(&mut self, duty: Duty, now: Time, spec: &Spec, note: impl FnOnce(&mut Steps, i64)) {
@@ -400,7 +387,6 @@ impl History {
         let steps = self.duties.entry(duty).or_default();
         steps.are_peers_excused |= is_before_start || is_ahead;
         note(steps, at_ms);
-        self.count_change();
     }
 }
 

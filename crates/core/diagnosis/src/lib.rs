@@ -40,6 +40,7 @@ mod onsets;
 pub mod probes;
 pub mod protocol;
 mod readiness;
+pub mod removed;
 mod review;
 pub mod rewards;
 pub mod risk;

@@ -199,6 +199,8 @@ pub struct Observations {
     /// The cluster changes that operators have suggested for approval, such as replacing an operator, oldest first.
     pub changes: Vec<Change>,
 
+    /// `None` until the node has listed them.
+    pub removed: Option<Arc<[crate::removed::RemovedValidator]>>,
     /// The status of each validator, in lock order. Empty until a beacon node has responded.
     pub validators: Arc<Vec<ValidatorSummary>>,
     /// The epoch at which the cluster's latest known sync committee membership ends, meaning the first epoch after that committee's period.
@@ -273,7 +275,6 @@ impl Observations {
             self.quorum_at = now;
         }
         self.connected = peers;
-        self.history.count_change();
     }
 
     /// Records whether an otherwise healthy beacon node is failing at the task that `degradation` names.

@@ -58,7 +58,8 @@ impl NodeStatus {
         {
             beacon_nodes.note_failed_nodes();
         }
-        let is_idle = facts.has_no_duties() && !facts.stages.has([Stage::Queued, Stage::Activating]);
+        // A deposit in the queue is still at least six epochs away from its first duty.
+        let is_idle = facts.has_no_duties() && !facts.stages.has([Stage::Activating]);
         let next = Outlook::of(&observed.history, slot, spec, Restart::of(&verdict, &facts), is_idle);
 
         let mut duties = Vec::new();
@@ -105,6 +106,7 @@ impl NodeStatus {
             changes: facts.changes,
             backup_due: facts.backup_need.map(|need| backup_advice(need).sentences()),
             old_shares: observed.old_shares.clone(),
+            removed_validators: observed.removed.as_deref().unwrap_or_default().to_vec(),
             recovery: observed.recovery.clone(),
             promise_broken_by: facts.broken_trust.map(|broken| broken.builder),
             peers,

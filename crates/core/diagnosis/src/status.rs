@@ -45,6 +45,9 @@ pub struct NodeStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "former_shares")]
     pub old_shares: Option<String>,
+    /// The removed validators of which this node has key shares.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub removed_validators: Vec<crate::removed::RemovedValidator>,
     /// A message about the encrypted copy of this node's key shares that its peers store for recovery. The message normally lists those
     /// peers. After a restore from a backup, it shows the progress of fetching the copy.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -155,6 +158,9 @@ pub struct Change {
     /// Whether restarts of the cluster's nodes are to be expected because of this change. True for a change that replaces the cluster lock,
     /// from the moment it has enough approvals. It stays true once the change is complete.
     pub restarts_nodes: bool,
+    /// The first epoch of the new cluster lock, once the ceremony has fixed it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub switch_epoch: Option<u64>,
     /// Whether the suggested cluster change is over: it was applied, withdrawn or declined, or it failed, expired or was superseded by
     /// another change.
     pub is_closed: bool,

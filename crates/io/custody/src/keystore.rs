@@ -27,6 +27,7 @@ use derivation::Key;
 use json::Json;
 
 pub use conversion::convert_directory;
+pub use definitions::defined_fee_recipients;
 pub use directory::{
     KeystoreDirectory, LoadedKeystore, has_keystores, load_directory, load_directory_with, load_wanted,
 };

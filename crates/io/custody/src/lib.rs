@@ -70,8 +70,8 @@ pub use key_ceremony::KeyCeremony;
 pub use keyring::{Keyring, OwnSignature};
 pub use keystore::{
     Encryption, Keystore, KeystoreDirectory, KeystoreFault, LoadedKeystore, Passphrase, Protection,
-    UrgentValidators, convert_directory, has_keystores, load_directory, load_directory_with, load_wanted,
-    remove_key_cache, write_directory, write_directory_unless_stopped,
+    UrgentValidators, convert_directory, defined_fee_recipients, has_keystores, load_directory,
+    load_directory_with, load_wanted, remove_key_cache, write_directory, write_directory_unless_stopped,
 };
 pub use ledger_file::{Owner, SqliteStore};
 pub use node_keyring::NodeKeyring;

@@ -63,6 +63,16 @@ impl NodeShares {
         self.0.iter().map(|share| PublicKeyBytes(share.public_key().to_bytes()))
     }
 
+    /// Adds the shares of `other` after these.
+    pub fn append(&mut self, mut other: NodeShares) {
+        self.0.append(&mut other.0);
+    }
+
+    /// Takes out the first `count` shares, or returns `None` if there are fewer.
+    pub fn take_first(&mut self, count: usize) -> Option<NodeShares> {
+        (count <= self.0.len()).then(|| NodeShares(self.0.drain(..count).collect()))
+    }
+
     /// Writes one keystore per share into `directory`.
     ///
     /// # Errors

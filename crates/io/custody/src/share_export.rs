@@ -47,6 +47,9 @@ struct Share {
     /// The public keys of all operators' shares. The one that matches `secret` gives this share's number.
     public_shares: Vec<PublicKeyBytes>,
     last_epoch: Epoch,
+    /// Whether this operator knows of a signed exit, which stays valid.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_signed_exit: bool,
     #[serde(with = "const_hex::serde")]
     secret: [u8; 32],
 }
@@ -163,10 +166,23 @@ impl ShareExport {
                 threshold: lock.definition.threshold,
                 public_shares: validator.shares.iter().map(|ShareKey(share)| *share).collect(),
                 last_epoch,
+                has_signed_exit: false,
                 secret: *held.get(&key).ok_or(Error::ShareLacks { key })?.to_bytes(),
             });
         }
         Ok(())
+    }
+
+    /// Tells the recipient that an exit has been signed for these validators.
+    pub fn note_signed_exits(&mut self, validators: &BTreeSet<GroupKey>) {
+        for share in &mut self.0.shares {
+            share.has_signed_exit = validators.contains(&share.validator);
+        }
+    }
+
+    /// Returns the validators for which the operator knows of a signed exit.
+    pub fn with_signed_exits(&self) -> impl Iterator<Item = GroupKey> {
+        self.0.shares.iter().filter(|share| share.has_signed_exit).map(|share| share.validator)
     }
 
     /// Returns the encrypted file, or `None` if `recipient` is not a valid public key.

@@ -83,6 +83,22 @@ impl ShareDirectory<'_> {
         Ok(NodeShares::from(shares))
     }
 
+    /// Returns the shares of those `wanted` validators that the directory has, and how many they are.
+    ///
+    /// # Errors
+    /// As [`ShareDirectory::secret_shares`].
+    pub fn shares_among(
+        self,
+        lock: &Lock,
+        wanted: impl Fn(&GroupKey) -> bool,
+    ) -> Result<(NodeShares, usize), Error> {
+        let held = self.secret_shares(lock)?.into_iter().filter(|share| wanted(&share.validator));
+        let shares = Vec::from_iter(held.map(|share| share.secret));
+
+        let count = shares.len();
+        Ok((shares.into(), count))
+    }
+
     /// Checks that every validator's key share with this `share_number` is present and can be decrypted.
     ///
     /// # Errors

@@ -211,7 +211,7 @@ pub(crate) struct ExitFiles {
     #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',')]
     pub(crate) validators: Vec<Named>,
     /// Do not wait for approvals. Run the same command later to write the files
-    #[arg(long)]
+    #[arg(long, conflicts_with = "wait")]
     pub(crate) no_wait: bool,
     #[command(flatten)]
     pub(crate) common: SuggestFlags,
@@ -221,7 +221,7 @@ pub(crate) struct ExitFiles {
 #[derive(Debug, Args)]
 pub(crate) struct InviteFlags {
     /// Print the invitation and exit. Run `phalanx approve` once the new operator has joined
-    #[arg(long)]
+    #[arg(long, conflicts_with = "wait")]
     pub(crate) no_wait: bool,
     /// Also show the invitation as a QR code
     #[arg(long)]
@@ -237,6 +237,9 @@ pub(crate) struct InviteFlags {
 #[derive(Debug, Args)]
 #[command(mut_arg("beacon_node_endpoints", |flag| flag.required(false)))]
 pub(crate) struct Approver {
+    /// Wait until the change is in effect on this node. Exits with code 1 if it is declined, fails or expires
+    #[arg(long)]
+    pub(crate) wait: bool,
     #[command(flatten)]
     json: JsonFlag,
     #[command(flatten)]

@@ -31,6 +31,12 @@ pub(crate) struct Combine {
     /// Output directory for the keystores. Must be new or empty
     #[arg(long, env = "PHALANX_OUTPUT_DIR", default_value = "validator_keys", value_name = "DIR")]
     pub(crate) output_dir: PathToWrite,
+    /// Output directory for signing-history.json, which validator clients would mistake for a keystore. Must be new or empty [default:
+    /// the name of --output-dir, followed by -history]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) history_dir: Option<PathToWrite>,
+    #[command(flatten)]
+    json: super::JsonFlag,
     /// Skip the confirmation prompt
     #[arg(long)]
     pub(crate) yes: bool,

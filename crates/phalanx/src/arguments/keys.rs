@@ -32,7 +32,17 @@ pub(crate) enum Keys {
         node: NodeFiles,
     },
     /// Delete the key shares of removed validators
-    DropRemoved(RemovedValidators),
+    ///
+    /// Refuses a validator unless the running node has seen it exit, or attest elsewhere.
+    DropRemoved {
+        /// Delete the key shares even if nobody is known to run the validator
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        running: super::shared::RunningNode,
+        #[command(flatten)]
+        removed: RemovedValidators,
+    },
     /// Create the key pair with which you receive removed validators from a cluster
     ///
     /// Writes the secret key to FILE, and the public key to FILE.pub. Send FILE.pub to the operators for `phalanx keys export`.
@@ -40,6 +50,8 @@ pub(crate) enum Keys {
         /// Output file for the secret key (must not exist)
         #[arg(value_name = "FILE")]
         file: PathToWrite,
+        #[command(flatten)]
+        json: super::JsonFlag,
     },
     /// Export the key shares of removed validators, encrypted for their new holder
     ///
@@ -57,6 +69,8 @@ pub(crate) struct RemovedValidators {
     #[arg(long)]
     pub(crate) yes: bool,
     #[command(flatten)]
+    json: super::JsonFlag,
+    #[command(flatten)]
     pub(crate) node: NodeFiles,
 }
 
@@ -69,6 +83,9 @@ pub(crate) struct KeysExport {
     /// The recipient's public key, from `phalanx keys new-recipient`
     #[arg(long, value_name = "FILE")]
     pub(crate) recipient_file: PathBuf,
+    /// Confirm that the recipient of an earlier export will never run these validators
+    #[arg(long)]
+    pub(crate) replace_recipient: bool,
     /// File containing the keystore passphrase
     #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) validator_keys_password_file: Option<PathBuf>,

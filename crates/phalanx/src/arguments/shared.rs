@@ -152,7 +152,7 @@ pub(crate) struct NewKeystores {
     pub(crate) validator_keys_password_file: Option<PathBuf>,
     /// Prompt for a passphrase for the new keystores
     #[arg(long)]
-    ask_passphrase: bool,
+    pub(crate) ask_passphrase: bool,
 }
 
 impl NewKeystores {

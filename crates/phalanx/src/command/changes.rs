@@ -6,67 +6,104 @@
 //! **Never here:** this module does not decide who must approve a change, which is the job of `reconfiguration`. It also does not connect
 //! to peers, which only the running node does.
 
-mod builders;
 mod consent;
 mod decision;
 mod exit_directory;
 pub(super) mod exit_files;
 pub(super) mod fee_table;
-mod import;
 mod invite;
+pub(super) mod kinds;
 mod list;
+mod node;
 mod outcome;
 mod pending_changes;
-mod removal;
+mod review;
 mod screen;
 mod suggest;
 mod suggested_exits;
+mod wait;
+
+use std::process::ExitCode;
 
 pub(super) use consent::summary::{Consequence, Summary};
 pub(super) use consent::{CheckedSuggestion, SAFE_DIGITS, print_for_decision, warn_if_short};
 pub(super) use decision::waiting;
 pub(crate) use decision::{approve, decline, retract};
-pub(super) use import::{OpenedKeys, present_and_expected};
 pub(super) use invite::Invited;
 pub(crate) use list::list;
+pub(super) use node::OpenedNode;
 pub(super) use pending_changes::{before_first_epoch, prefix};
+use reconfiguration::Id;
+pub(super) use review::Draft;
 pub(super) use screen::{comparison, operators, whole_keys};
-pub(super) use suggest::{
-    Addresses, Draft, draft, draft_exits, draft_fee_table, draft_import, draft_removal, keeps_the_builders,
-};
+pub(super) use suggest::{Prepared, prepare};
 pub(super) use suggested_exits::{SuggestedExit, suggested_exits};
 
 use self::consent::ConsentFlags;
-use crate::arguments::Suggest;
+use self::kinds::import::OpenedKeys;
+use self::kinds::new_validators::Addresses;
+use self::kinds::{builders, exit, fees, import, new_validators, removal, resharing};
+use self::outcome::Outcome;
+use crate::arguments::{InviteFlags, Suggest, SuggestFlags};
 use crate::terminal;
 
-/// Runs `phalanx suggest`: proposes the cluster change in `arguments`, such as an exit or a new fee recipient, to the other operators. Also
-/// adds this operator's own approval.
-pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<std::process::ExitCode> {
+/// Runs `phalanx suggest`, which proposes a change to the other operators, and adds this operator's own approval.
+pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<ExitCode> {
+    let invite = |flags: &InviteFlags, leaving| follow(&flags.common, invite::invite(flags, leaving)?);
+
     match arguments {
-        Suggest::ReplaceOperator { leaving, invite: flags } => invite::invite(flags, Some(leaving)),
-        Suggest::AddOperator(flags) => invite::invite(flags, None),
+        Suggest::FeeRecipient { address, gas_limit, validators, table, common } => {
+            let (rows, gas_limit) = (fee_table::read(table)?, gas_limit.map(|gas| gas.0));
+            propose(common, |node| match rows {
+                Some(rows) => fees::draft_table(node, &rows, gas_limit),
+                None => fees::draft(node, validators, *address, gas_limit),
+            })
+        }
+        Suggest::Builders { list, common } => propose(common, |node| Ok(builders::draft(node, list))),
+        Suggest::Exit { validators, common, .. } => propose(common, |node| exit::draft(node, validators)),
         Suggest::ExitFiles(files) => exit_files::run(files),
-        Suggest::FeeRecipient { common, .. }
-        | Suggest::Builders { common, .. }
-        | Suggest::Exit { common, .. }
-        | Suggest::Validators { common, .. }
-        | Suggest::RemoveValidators { common, .. }
-        | Suggest::NewShares(common)
-        | Suggest::RemoveOperator { common, .. } => match draft(arguments)? {
-            Draft::Approve(suggestion) => {
-                let CheckedSuggestion { mut pending_changes, entry, new, checked } = *suggestion;
-                checked.approve(
-                    &mut pending_changes,
-                    (&entry, new),
-                    ConsentFlags { yes: common.yes, number: None },
-                )
-            }
-            Draft::Wait { id, text } => {
-                terminal::say(&format!("This change has already been suggested as {id}. {text}"))
-            }
-            Draft::Needless(why) => Err(why),
-        },
+        Suggest::Validators { count, withdrawal_address, fee_recipient_address, existing, common } => {
+            let addresses =
+                Addresses { withdrawal: *withdrawal_address, fee_recipient: *fee_recipient_address };
+            propose(common, |node| match *count {
+                Some(count) => new_validators::draft(node, count, addresses),
+                None => import::draft(node, OpenedKeys::open(existing)?, addresses),
+            })
+        }
+        Suggest::RemoveValidators { validators, common, .. } => {
+            propose(common, |node| removal::draft(node, validators))
+        }
+        Suggest::NewShares(common) => propose(common, |_| Ok(resharing::draft())),
+        Suggest::RemoveOperator { leaving, helping, common } => {
+            propose(common, |node| resharing::draft_without(node, leaving, helping, common.yes))
+        }
+        Suggest::ReplaceOperator { leaving, invite: flags } => invite(flags, Some(leaving)),
+        Suggest::AddOperator(flags) => invite(flags, None),
     }?;
-    Ok(std::process::ExitCode::SUCCESS)
+    Ok(ExitCode::SUCCESS)
+}
+
+fn propose(
+    flags: &SuggestFlags,
+    draft: impl FnOnce(&OpenedNode<'_>) -> anyhow::Result<Draft>,
+) -> anyhow::Result<()> {
+    let node = OpenedNode::open(&flags.approver)?;
+    let draft = draft(&node)?;
+
+    let id = match prepare(node, draft, flags.valid_for)? {
+        Prepared::Approve(suggestion) => suggestion.approve(ConsentFlags { yes: flags.yes, number: None })?,
+        Prepared::Wait { id, text } => {
+            terminal::say(&format!("This change has already been suggested as {id}. {text}"))?;
+            id
+        }
+        Prepared::Unchanged(text) => {
+            Outcome::Unchanged.report_with(None);
+            return terminal::say(text);
+        }
+    };
+    follow(flags, Some(id))
+}
+
+fn follow(SuggestFlags { approver, .. }: &SuggestFlags, id: Option<Id>) -> anyhow::Result<()> {
+    id.filter(|_| approver.wait).map_or(Ok(()), |id| wait::for_outcome(&approver.node, id))
 }

@@ -3,19 +3,18 @@
 
 mod history;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use bls::{SecretKey, ShareIndex};
-use cluster::{Artefact, GroupKey, Lock, Validator};
+use cluster::{GroupKey, Lock, Validator};
 use custody::{CombinedKeys, EnvelopeKey, Passphrase, ShareExport};
 use error_help::Explanation;
 use store::lock_rotation::RemovedShares;
 use store::{DataDirectory, cluster_files, directory, names};
-use zeroize::Zeroizing;
 
 use crate::arguments::Combine;
 use crate::errors::Help;
@@ -31,6 +30,7 @@ const LEAVE_IT_OUT: &str = "Remove it, or list only the other nodes with --node-
 /// Runs `phalanx combine`, which reconstructs the validators' full private keys from the key shares of at least a threshold of nodes.
 pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     directory::require_free(&arguments.output_dir)?;
+    directory::require_free(&history_directory(arguments)?)?;
     if let Some(key_file) = &arguments.recipient_key_file {
         return from_exports(arguments, key_file);
     }
@@ -51,14 +51,8 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
         eprintln!("The full validator keys are encrypted with the last passphrase you entered.");
     }
     let past_signing = history::of_nodes(&lock, &nodes)?;
-    let files: Vec<Artefact> = match &past_signing.history {
-        Some(known_history) => vec![history_file(known_history)],
-        None => Vec::new(),
-    };
-    // Handle signals only from here on. Before this point nothing is on disk, so a signal can simply end the program.
-    let is_stopped = signals::stop_flag()?;
-    directory::write_new(&arguments.output_dir, &files, &keys, passphrase.as_ref(), &is_stopped)?;
-    print_result(&arguments.output_dir, keys.len(), &past_signing)?;
+    let history_file = write(arguments, &keys, past_signing.history.as_ref(), passphrase.as_ref())?;
+    print_result(&arguments.output_dir, &history_file, keys.len(), &past_signing)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -76,6 +70,11 @@ fn from_exports(arguments: &Combine, key_file: &Path) -> anyhow::Result<ExitCode
     }
     let CombinedKeys { keys, history } = custody::combine_exports(&exports)?;
 
+    let with_exits = BTreeSet::from_iter(exports.iter().flat_map(|(_, export)| export.with_signed_exits()));
+    terminal::warn(with_exits.iter().map(|key| {
+        format!("an exit has been signed for {key}, so somebody else may be able to exit it at any time")
+    }));
+
     let validators = cluster::words::count(keys.len(), "validator");
     let listed: String = history.data.iter().map(|validator| format!("\n  {}", validator.pubkey)).collect();
     eprintln!(
@@ -87,13 +86,12 @@ fn from_exports(arguments: &Combine, key_file: &Path) -> anyhow::Result<ExitCode
     }
 
     let passphrase = arguments.keystores.passphrase()?;
-    let files = [history_file(&history)];
-    directory::write_new(&arguments.output_dir, &files, &keys, passphrase.as_ref(), &*signals::stop_flag()?)?;
+    let history_file = write(arguments, &keys, Some(&history), passphrase.as_ref())?;
     terminal::say(&format!(
         "Wrote the full keys for {validators} to {}\n{} covers everything that the cluster has signed for them (EIP-3076). Import it \
          before you sign anything with these keys. The cluster can keep running.",
         arguments.output_dir.display(),
-        names::SIGNING_HISTORY
+        history_file.display()
     ))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -223,14 +221,69 @@ fn recover_key(lock: &Lock, validator: &Validator, shares: Shares) -> anyhow::Re
     Ok(secret)
 }
 
-fn history_file(history: &slashing::Interchange) -> Artefact {
-    let bytes = Zeroizing::new(history.to_json().into_bytes());
-    Artefact { path: names::SIGNING_HISTORY.to_owned(), mode: 0o444, bytes }
+fn history_directory(arguments: &Combine) -> anyhow::Result<PathBuf> {
+    let keystores = std::path::absolute(&*arguments.output_dir)?;
+    let keystores = keystores.canonicalize().unwrap_or(keystores);
+
+    if let Some(named) = &arguments.history_dir {
+        let is_inside = std::path::absolute(&**named)?.starts_with(&keystores);
+        ensure!(!is_inside, "--history-dir must be outside --output-dir");
+        return Ok(named.to_path_buf());
+    }
+
+    let mut name =
+        keystores.file_name().context("--output-dir has no name, so set --history-dir")?.to_owned();
+    name.push("-history");
+    Ok(if arguments.output_dir.file_name().is_some() {
+        arguments.output_dir.with_file_name(name)
+    } else {
+        keystores.with_file_name(name)
+    })
+}
+
+/// Writes the history before the keys, so that the keys never exist without it. Returns the history's path.
+fn write(
+    arguments: &Combine,
+    keys: &[SecretKey],
+    history: Option<&slashing::Interchange>,
+    passphrase: Option<&Passphrase>,
+) -> anyhow::Result<PathBuf> {
+    // Until here nothing is on disk, so a signal can simply end the program.
+    let is_stopped = signals::stop_flag()?;
+    let place = history_directory(arguments)?;
+    let file = place.join(names::SIGNING_HISTORY);
+
+    if let Some(history) = history {
+        directory::write_tree(&place, [(names::SIGNING_HISTORY, history.to_json().as_bytes())], |_| Ok(()))?;
+    }
+    if let Err(error) = directory::write_new(&arguments.output_dir, &[], keys, passphrase, &is_stopped) {
+        // The next attempt needs the directory to be free.
+        let _ = fs::remove_file(&file).and_then(|()| fs::remove_dir(&place));
+        return Err(error.into());
+    }
+
+    crate::json::set_result(serde_json::json!({
+        "validators": Vec::from_iter(keys.iter().map(|key| eth::PublicKeyBytes(key.public_key().to_bytes()))),
+        "keystores": arguments.output_dir.to_string_lossy(),
+        "signing_history": history.map(|_| file.to_string_lossy()),
+    }));
+    Ok(file)
 }
 
 /// Prints where the reconstructed validator private keys were written, and what is known about their signing history.
-fn print_result(place: &Path, key_count: usize, past_signing: &history::Known) -> anyhow::Result<()> {
-    let file = names::SIGNING_HISTORY;
+fn print_result(
+    place: &Path,
+    file: &Path,
+    key_count: usize,
+    past_signing: &history::Known,
+) -> anyhow::Result<()> {
+    let file = file.display();
+    if let Some(last) = past_signing.replaced_after {
+        crate::json::add_warning(&format!(
+            "the signing history is incomplete, because newer key shares sign after epoch {last}"
+        ));
+    }
+
     let history = match (&past_signing.history, past_signing.replaced_after) {
         (_, Some(last)) => format!(
             "WARNING: newer key shares sign for these validators after epoch {last}, so this signing history is INCOMPLETE. Before you \

@@ -1,5 +1,7 @@
 //! `phalanx create cluster`: creates the keys and files of all nodes on one machine.
 
+pub(super) mod fee_settings;
+mod nearby_keys;
 pub(super) mod split;
 
 use std::path::PathBuf;
@@ -10,7 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use cluster::create::Endpoint;
 use cluster::{Network, Options, Secrets};
-use custody::{Owner, Protection};
+use custody::{KeystoreDirectory, Owner, Passphrase, Protection};
 use error_help::Explanation;
 use indicatif::{ProgressBar, ProgressStyle};
 use slashing::Interchange;
@@ -31,14 +33,23 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
         bail!("--insecure-keys is not allowed on mainnet");
     }
     directory::require_free(&arguments.cluster_dir)?;
-    let (secrets, keystores) = validator_secrets(&arguments)?;
-    let passphrase = arguments.keystores.passphrase()?;
+    let (secrets, keystores, of_full_keys) = validator_secrets(&arguments)?;
+    let passphrase = passphrase_of_shares(&arguments, &keystores, of_full_keys.as_ref())?;
     let options = options(&arguments, network)?;
     let mut randomness = randomness();
     let cluster = cluster::create(&options, secrets, &mut randomness)?;
     let definition = &cluster.lock.definition;
     terminal::warn(burn::check_cluster(definition)?);
     let history = initial_history(&arguments, &cluster)?;
+    if let Some(directory) = &arguments.split_keys_dir {
+        let recipient = |(position, validator): (usize, &cluster::Validator)| {
+            Some((validator.group_key.0, definition.addresses_of(position)?.fee_recipient.address()?))
+        };
+        terminal::warn(fee_settings::replaced(
+            directory,
+            cluster.lock.validators.iter().enumerate().filter_map(recipient),
+        ));
+    }
 
     let stopped = signals::stop_flag()?;
     let bar = ProgressBar::new(cluster.nodes.len() as u64).with_style(progress_style());
@@ -93,22 +104,62 @@ pub(super) fn require_runnable(network: Network) -> anyhow::Result<Network> {
     Ok(network)
 }
 
-/// Returns the validators' secret keys. When existing keys are split, also returns the paths of their keystores.
-fn validator_secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<PathBuf>)> {
+/// Returns the validators' secret keys. When existing keys are split, also returns the paths of their keystores, and their passphrase if
+/// some needed it.
+fn validator_secrets(
+    arguments: &CreateCluster,
+) -> anyhow::Result<(Secrets, Vec<PathBuf>, Option<Passphrase>)> {
     refuse_lone_flags(arguments)?;
     if !arguments.split_existing_keys {
-        return Ok((Secrets::New(arguments.num_validators.unwrap_or(1)), Vec::new()));
+        return Ok((Secrets::New(arguments.num_validators.unwrap_or(1)), Vec::new(), None));
     }
     let Some(directory) = &arguments.split_keys_dir else {
         bail!("--split-existing-keys needs --split-keys-dir")
     };
     split::require_history(&arguments.signing_history, arguments.no_signing_history)?;
 
-    let passphrase =
-        passphrase::for_keystores(directory, arguments.keystores.validator_keys_password_file.as_deref())?;
+    let passphrase = match &arguments.split_keys_password_file {
+        Some(file) => Some(Passphrase::read(file)?),
+        None => {
+            passphrase::for_keystores(directory, arguments.keystores.validator_keys_password_file.as_deref())?
+        }
+    };
     let keys = split::load(directory, passphrase.as_ref(), arguments.no_signing_history)?;
     let (keys, files) = keys.into_iter().map(|loaded| (loaded.secret, loaded.path)).unzip();
-    Ok((Secrets::Existing(keys), files))
+
+    let is_needed = KeystoreDirectory::read(directory, None)?.0.own_passwords().1 > 0;
+    Ok((Secrets::Existing(keys), files, passphrase.filter(|_| is_needed)))
+}
+
+/// Returns the passphrase for the new keystores. Every operator gets it, so it must not open the full keys.
+fn passphrase_of_shares(
+    arguments: &CreateCluster,
+    full_keys: &[PathBuf],
+    of_full_keys: Option<&Passphrase>,
+) -> anyhow::Result<Option<Passphrase>> {
+    if of_full_keys.is_some()
+        && arguments.split_keys_password_file.is_none()
+        && !arguments.keystores.ask_passphrase
+    {
+        terminal::warning(
+            "the passphrase only opened the existing keys, and each key share gets its own password file. To encrypt the key shares, \
+             pass the passphrase of the existing keys with --split-keys-password-file, and another with --validator-keys-password-file",
+        );
+        return Ok(None);
+    }
+
+    let Some(new) = arguments.keystores.passphrase()? else { return Ok(None) };
+    let beside_keys =
+        full_keys.iter().filter_map(|keystore| Passphrase::read(&keystore.with_extension("txt")).ok());
+    if of_full_keys.cloned().into_iter().chain(beside_keys).any(|known| known.is_same(&new)) {
+        bail!(
+            Explanation::new(
+                "the passphrase for the key shares also opens your full keys, and every operator would get it"
+            )
+            .help("Choose another passphrase")
+        );
+    }
+    Ok(Some(new))
 }
 
 /// Refuses flags that would have no effect. Some flags work only with `--split-existing-keys`, and others only without it.
@@ -116,6 +167,7 @@ fn refuse_lone_flags(arguments: &CreateCluster) -> anyhow::Result<()> {
     let splits = arguments.split_existing_keys;
     for (flag, is_given) in [
         ("--split-keys-dir", arguments.split_keys_dir.is_some()),
+        ("--split-keys-password-file", arguments.split_keys_password_file.is_some()),
         ("--signing-history", !arguments.signing_history.is_empty()),
     ] {
         if is_given && !splits {

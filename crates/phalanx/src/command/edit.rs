@@ -85,7 +85,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     }
     let old = common.node.data();
     let new = DataDirectory::at(&common.output_dir);
-    let copy_files = |lock: &Lock| carry_over::copy_files(lock, &old, &new);
+    let copy_files = |_: &Lock| carry_over::copy_files(&old, &new);
     let made = ceremony::take_part(options, &common.ceremony.keymanager, copy_files)?;
     if let Some(lock) = &made {
         // The change is made, so the operator gets its result whatever happens here.

@@ -23,8 +23,8 @@ pub(crate) fn run(keys: Keys, settings: &Settings) -> anyhow::Result<ExitCode> {
         Keys::PasswordFiles(place) => protect(place, None, settings),
         Keys::DropFormer(arguments) => old_shares::drop(arguments),
         Keys::ListRemoved { json, node } => removed::list(node, *json),
-        Keys::DropRemoved(arguments) => removed::drop(arguments),
-        Keys::NewRecipient { file } => export::new_recipient(file),
+        Keys::DropRemoved { force, running, removed } => removed::drop(removed, running, *force),
+        Keys::NewRecipient { file, .. } => export::new_recipient(file),
         Keys::Export(arguments) => export::export(arguments),
     }
 }

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use anyhow::{Context, anyhow, ensure};
 use cluster::utc_time;
 use cluster::words::{count, eth_cut};
-use earnings::{Csv, Date, Fee, FeeOutcome, FileError, Reader, Report, Source, Totals, by_cause};
+use earnings::{Csv, Date, Fee, FeeOutcome, FileError, Reader, Report, Source, Totals, by_builder, by_cause};
 use error_help::Explanation;
 use serde::Serialize;
 use store::clock::unix_now;
@@ -311,47 +311,25 @@ fn missed_blocks(report: &Report) -> Vec<String> {
 /// Each row has a builder's number of blocks and the sum of its bids for those blocks. The largest sum comes first. Blocks that paid
 /// nothing to the fee recipient are left out.
 fn bids_from_stake(report: &Report) -> Vec<String> {
-    let mut by_builder: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-    for fee in &report.fees {
-        // A diverted bid has paid nothing, and the bid of a dropped payload may not have been taken.
-        if let (Some(builder), Some(gwei @ 1..), Some(1..)) = (&fee.builder, fee.bid_gwei, fee.paid_gwei) {
-            by_builder.entry(builder).or_default().push(gwei);
-        }
-    }
-    let sum = |bids: &[u64]| bids.iter().copied().fold(0, i64::saturating_add_unsigned);
-    let mut builders = Vec::from_iter(by_builder);
-    builders.sort_by_key(|(_, bids)| std::cmp::Reverse(sum(bids)));
-    let rows = builders
-        .iter()
-        .map(|(builder, bids)| vec![(*builder).to_owned(), bids.len().to_string(), eth(sum(bids))]);
+    let mut builders = by_builder(&report.fees);
+    builders.retain(|it| it.staked_blocks > 0);
+    builders.sort_by_key(|it| std::cmp::Reverse(it.staked_gwei));
+
+    let rows =
+        builders.into_iter().map(|it| vec![it.name, it.staked_blocks.to_string(), eth(it.staked_gwei)]);
     table("Builder|Blocks|Paid from stake", 1, rows.collect(), Some("fees"))
 }
 
 /// Formats a table of what each builder promised to pay and what it paid. After Gloas, a bid may promise a payment inside the execution
 /// payload, which the protocol does not enforce. Builders with the most broken promises come first.
 fn promises(report: &Report) -> Vec<String> {
-    let mut by_builder: BTreeMap<&str, Vec<&Fee>> = BTreeMap::new();
-    for fee in &report.fees {
-        if let (Some(builder), Some(1..)) = (&fee.builder, fee.promised_gwei) {
-            by_builder.entry(builder).or_default().push(fee);
-        }
-    }
-    let broken = |fees: &[&Fee]| fees.iter().filter(|fee| fee.is_promise_broken()).count();
-    let mut builders = Vec::from_iter(by_builder);
-    builders.sort_by_key(|(_, fees)| std::cmp::Reverse(broken(fees)));
-    let rows = builders.iter().map(|(builder, fees)| {
-        let sum = |amount: fn(&Fee) -> Option<u64>| {
-            eth(fees.iter().filter_map(|fee| amount(fee)).fold(0, i64::saturating_add_unsigned))
-        };
-        let unknown = fees.iter().filter(|fee| fee.promise_paid_gwei.is_none()).count();
-        vec![
-            (*builder).to_owned(),
-            fees.len().to_string(),
-            broken(fees).to_string(),
-            unknown.to_string(),
-            sum(|fee| fee.promised_gwei),
-            sum(|fee| fee.promise_paid_gwei),
-        ]
+    let mut builders = by_builder(&report.fees);
+    builders.retain(|it| it.promises > 0);
+    builders.sort_by_key(|it| std::cmp::Reverse(it.broken_promises));
+
+    let rows = builders.into_iter().map(|it| {
+        let counts = [it.promises, it.broken_promises, it.unchecked_promises].map(|count| count.to_string());
+        [it.name].into_iter().chain(counts).chain([it.promised_gwei, it.promise_paid_gwei].map(eth)).collect()
     });
     table("Builder|Promises|Broken|Unknown|Promised|Paid", 1, rows.collect(), Some("fees"))
 }

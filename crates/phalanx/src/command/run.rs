@@ -232,6 +232,7 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         proposer_config_file: arguments.proposer_config_file.clone(),
         full_blocks: arguments.full_blocks,
         monitoring_address: arguments.monitoring_address,
+        local_hosts_only: arguments.local_hosts_only,
         alerts: arguments.alerts.config()?,
         p2p_external: external_addresses(&arguments.p2p_tcp_address, ip, host),
         p2p_tcp_addresses: arguments.p2p_tcp_address.clone(),

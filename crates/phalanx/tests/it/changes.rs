@@ -245,7 +245,7 @@ fn between_a_ceremony_and_its_new_lock_the_commands_say_what_is_waited_for() {
     let mut stored = scene.pool(0);
     stored.finish(stored.pool.entries()[0].id).expect("it is stored");
     scene.at(0, &format!("suggest fee-recipient {NEW} --yes")).refused(&["produced a new cluster lock"]);
-    assert_has(&scene.at(0, "changes").well().stdout, &["completed; `phalanx status` shows when"]);
+    assert_has(&scene.at(0, "changes").well().stdout, &["approved; `phalanx status` shows when"]);
     let note = store::lock_rotation::UnusedSharesMarker::of(&store::DataDirectory::at(&scene.node(1)));
     note.write(stored.pool.lock().lock_hash, Epoch(12)).expect("it is written");
     let address = crate::beacon_node::nowhere().replace("http://", "");
@@ -349,7 +349,6 @@ fn what_cannot_be_done_is_refused_before_anybody_is_prompted() {
         ("fee-recipient", "nothing to change"),
         ("fee-recipient 0x0000000000000000000000000000000000000000", "zero address"),
         ("fee-recipient --gas-limit 60", "60 is not a realistic gas limit"),
-        (&format!("fee-recipient {OLD}"), "nothing to change"),
         ("validators 0", "1 to 1000 validators"),
         ("validators 4000000000", "1 to 1000 validators"),
         ("remove-operator 4", "no operator 4"),

@@ -56,7 +56,7 @@ fn a_threshold_of_nodes_recovers_the_whole_keys_and_their_history() {
     let found: Vec<String> =
         whole.iter().map(|key| const_hex::encode_prefixed(key.secret.public_key().to_bytes())).collect();
     assert_eq!(found, [0, 1].map(|index| keys(&cluster.join("node0"), index).0));
-    let history = read_json(&output.join("signing-history.json"));
+    let history = read_json(&history_beside(&output));
     assert_eq!(history["metadata"]["genesis_validators_root"], GENESIS_VALIDATORS_ROOT.to_string());
     let data = history["data"].as_array().expect("a list");
     assert_eq!(data.len(), 2);
@@ -66,6 +66,12 @@ fn a_threshold_of_nodes_recovers_the_whole_keys_and_their_history() {
         assert_eq!((&votes[0]["source_epoch"], &votes[0]["target_epoch"]), (&json!("24"), &json!("25")));
         assert_eq!(validator["signed_blocks"][0]["slot"], "700");
     }
+}
+
+/// Validator clients take every JSON file among the keystores for a keystore.
+fn history_beside(keystores: &Path) -> std::path::PathBuf {
+    assert!(!keystores.join("signing-history.json").exists());
+    format!("{}-history/signing-history.json", keystores.display()).into()
 }
 
 /// The declared history of new shares after a change of operators. It names no network.
@@ -90,7 +96,7 @@ fn the_first_history_of_new_shares_counts_without_a_network() {
     signed_up_to(&cluster, 0, 20, 700);
     let output = place.path().join("again");
     combine(&[&of_cluster(&cluster)], &output).well();
-    let history = read_json(&output.join("signing-history.json"));
+    let history = read_json(&history_beside(&output));
     assert_eq!(history["metadata"]["genesis_validators_root"], GENESIS_VALIDATORS_ROOT.to_string());
     assert_eq!(history["data"][1]["signed_attestations"][0]["target_epoch"], "30");
     assert_eq!(history["data"][1]["signed_blocks"][0]["slot"], "991");
@@ -108,7 +114,7 @@ fn too_few_nodes_recover_no_key() {
     let said = combine(&[&node(0), &node(3), &node(1)], &output).well();
     assert!(said.stdout.contains("No signing history was found for these keys"), "{}", said.stdout);
     assert!(said.stderr.contains("add the directories of 2 more nodes that ran"), "{}", said.stderr);
-    assert!(!output.join("signing-history.json").exists());
+    assert!(!history_beside(&output).exists());
 }
 
 #[test]

@@ -48,7 +48,6 @@ fn every_page_has_the_strict_policy_and_only_reads() {
         "/validators.json",
         "/chart.svg?of=steps&width=600",
         "/status.json",
-        "/status/events",
     ] {
         let request = format!("GET {path}");
         let response = head(&request, "Host: localhost");
@@ -83,15 +82,6 @@ fn the_page_gets_the_validators_a_page_at_a_time_and_other_readers_get_all() {
     for bad in ["sort=colour", "page=-1", "stage=rich", &format!("search={}", "a".repeat(99))] {
         assert_eq!(get(&address, &format!("/validators.json?{bad}")).0, 400, "{bad}");
     }
-}
-
-#[test]
-#[ignore = "takes over five seconds"]
-fn a_node_without_duties_keeps_sending_events() {
-    let ((_node, address), until) = (node(), Instant::now() + step_limit());
-    let lines = send_request(&address, "GET /status/events", "Host: localhost")
-        .take_while(|_| Instant::now() < until);
-    assert_eq!(lines.filter(|line| line == "event: change").take(2).count(), 2);
 }
 
 #[test]

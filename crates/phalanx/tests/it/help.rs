@@ -101,6 +101,7 @@ fn the_flags_of_run_are_these() {
     let expected = [
         "data-dir",
         "use-proxy",
+        "local-hosts-only",
         "lock-file",
         "private-key-file",
         "slashing-ledger-file",

@@ -17,6 +17,7 @@ use super::causes::{
 use super::figures::{PaidDuty, Proposal, Totals};
 use super::journal::{Seen, SeenDuty, ShortKey};
 use super::shared_losses::{SOURCE_SLOTS, own_loss};
+use super::tenures::Tenures;
 
 /// For each kind of duty, the maximum number of lost-reward records (`Loss`) stored per epoch. A record groups the duties that lost rewards
 /// for the same reason. The limit bounds the size of the earnings database even if duties fail all year.
@@ -41,6 +42,7 @@ pub struct Payments {
     pub sync_members: Option<Vec<ValidatorIndex>>,
     /// The rewards for the previous epoch's attestations, if known.
     pub attestations: Option<AttestationRewards>,
+    pub tenures: Tenures,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -74,8 +76,21 @@ impl Payments {
     pub fn missed_blocks(&self, ours: &Validators) -> Vec<(Slot, ValidatorIndex)> {
         let due = self.proposers.iter().flatten().map(|(slot, index)| (*slot, *index));
         // The chain begins with a block that nobody proposes.
-        due.filter(|(slot, index)| slot.0 > 0 && ours.contains_key(index) && !self.blocks.contains_key(slot))
-            .collect()
+        let is_ours = |index| self.is_ours(index, ours) && !self.tenures.begins_in(index, self.epoch);
+        due.filter(|(slot, index)| slot.0 > 0 && is_ours(*index) && !self.blocks.contains_key(slot)).collect()
+    }
+
+    /// Whether the validator's blocks and sync committee messages in this epoch are the cluster's.
+    pub fn is_ours(&self, validator: ValidatorIndex, known: &Validators) -> bool {
+        known.contains_key(&validator) && self.tenures.covers(validator, self.epoch)
+    }
+
+    /// Returns the validators whose attestations for the cluster this epoch pays.
+    pub fn attesters(&self, known: &Validators) -> Vec<ValidatorIndex> {
+        let attested = Epoch(self.epoch.0.saturating_sub(1));
+        let mut due = attesters(known, self.epoch);
+        due.retain(|validator| self.tenures.covers(*validator, attested));
+        due
     }
 
     /// Returns the slot of a block whose reward serves as the estimate for the block missed in slot `missed`.
@@ -232,7 +247,7 @@ impl Clerk<'_> {
             .flat_map(|(duty, seen)| seen.ended.iter().map(move |key| (*key, (duty.slot, &**seen))))
             .collect();
         let rates = payments.attestations.as_ref().map(|rewards| Rates::of(rewards, validators));
-        for index in attesters(validators, payments.epoch) {
+        for index in payments.attesters(validators) {
             let paid = payments.attestations.as_ref().and_then(|rewards| rewards.paid.get(&index));
             let (Some(paid), Some(rates)) = (paid, &rates) else {
                 self.accounts.is_complete = false;
@@ -243,6 +258,10 @@ impl Clerk<'_> {
             // While the chain does not finalize, a correct attestation gets nothing, and only the others get a penalty.
             let has_source = paid.source >= 0;
             let has_target = paid.target >= 0;
+            if !has_source && !has_target && payments.tenures.begins_in(index, epoch) {
+                continue;
+            }
+
             let totals = Totals {
                 earned_gwei: paid.head + paid.target + paid.source - paid.inactivity.abs(),
                 possible_gwei: ideal.head + ideal.target + ideal.source,
@@ -322,7 +341,10 @@ impl Clerk<'_> {
         let validators = self.validators;
         let proposed = payments.blocks.iter().map(|(slot, block)| (*slot, block.proposer));
         for (slot, index) in proposed.chain(payments.missed_blocks(validators)) {
-            let Some(validator) = validators.get(&index) else { continue };
+            let Some(validator) = validators.get(&index).filter(|_| payments.is_ours(index, validators))
+            else {
+                continue;
+            };
             let seen = seen.duties.get(&Duty::new(slot, DutyKind::Proposer)).map(|seen| &**seen);
             let mut proposal = Proposal { slot: slot.0, validator: index.0, ..Proposal::default() };
             let mut totals = Totals::default();

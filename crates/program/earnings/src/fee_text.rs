@@ -28,7 +28,8 @@ impl UnknownReason {
                  --execution-client-rpc-endpoint is reachable and synced."
             }
             UnknownReason::OtherPayments => {
-                "The payment cannot be separated from the fee recipient's other transactions. Check the block in a block explorer."
+                "The fee recipient has other transactions in the block, or is a contract that may pass payments on, so its balance does \
+                 not show the payment. Check the block in a block explorer."
             }
             UnknownReason::NoOwnBlock => {
                 "The builder's block is empty, and this node cannot tell whether any fees were available. Compare with another \

@@ -36,6 +36,12 @@ pub struct Summary {
     pub proposals: Vec<Proposal>,
     /// The last 50 records of duties that earned less than the maximum reward, newest first.
     pub losses: Vec<Loss>,
+    /// All losses of the last 30 days by cause, newest first.
+    pub causes: Vec<Cause>,
+    /// The fee checks of the last 50 checked blocks, newest first.
+    pub fees: Vec<crate::fees::Fee>,
+    /// What each builder has paid in the last 30 days.
+    pub builders: Vec<crate::builders::BuilderTotals>,
     /// How many of the cluster's attestations each operator signed in the last 30 days. Current operators come first, in cluster lock
     /// order, followed by departed ones.
     pub operators: Vec<Participation>,
@@ -211,7 +217,7 @@ pub struct Period {
 }
 
 impl Period {
-    pub(super) fn of(days: &[Day]) -> Period {
+    pub fn of(days: &[Day]) -> Period {
         let mut sum = Period::default();
         for Day { period, .. } in days {
             sum.totals.add(period.totals);
@@ -342,6 +348,27 @@ pub struct Loss {
     pub reason: String,
     /// The names of the operators who did not take part in the duty, as observed by this node.
     pub missing: Vec<String>,
+}
+
+/// The rewards lost to one cause, summed over all duties that have the same failure reason and the same set of absent operators.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Cause {
+    /// A description of the affected duties, such as `1 block, 2 attestations`.
+    pub what: String,
+    /// The machine-readable code for why these duties lost rewards. It is `too_few_nodes` if they failed because too few of the cluster's
+    /// nodes took part.
+    pub reason: String,
+    pub why: &'static str,
+    /// The names of the operators who did not sign these duties or were offline for them, as seen by this node.
+    pub missing: Vec<String>,
+    /// The Unix time of the first duty that lost rewards for this reason.
+    pub since: u64,
+    /// The Unix time, in seconds, of the latest duty that lost rewards for this reason.
+    pub time: u64,
+    /// The index of the validator that lost the rewards. `None` unless all duties in this group belong to one validator.
+    pub validator: Option<u64>,
+    /// The maximum possible rewards minus the earned rewards, summed over the duties in this group.
+    pub lost_gwei: i64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

@@ -69,7 +69,8 @@ const TABLES: &str = "
         PRIMARY KEY (epoch, number)) WITHOUT ROWID;";
 
 /// The SQL that creates the tables which were added after the first version of the schema. They hold each block's fee check and timings,
-/// per-epoch attestation figures, and the days that came from another operator. [`Fee`] and [`BlockSteps`] are stored as JSON.
+/// per-epoch attestation figures, the days that came from another operator, and when validators passed the
+/// doppelganger check. [`Fee`] and [`BlockSteps`] are stored as JSON.
 ///
 /// A stored history may lack these tables, so each opening creates the missing ones.
 const LATER_TABLES: &str = "
@@ -77,7 +78,8 @@ const LATER_TABLES: &str = "
     CREATE TABLE IF NOT EXISTS block_steps (slot INTEGER PRIMARY KEY, epoch, steps TEXT);
     CREATE TABLE IF NOT EXISTS attestations (epoch INTEGER PRIMARY KEY, count, possible_gwei, lost_gwei);
     CREATE TABLE IF NOT EXISTS inclusion (epoch INTEGER PRIMARY KEY, due, included, late);
-    CREATE TABLE IF NOT EXISTS imported_days (day INTEGER PRIMARY KEY);";
+    CREATE TABLE IF NOT EXISTS imported_days (day INTEGER PRIMARY KEY);
+    CREATE TABLE IF NOT EXISTS first_epochs (public_key BLOB PRIMARY KEY, first_epoch) WITHOUT ROWID;";
 
 /// The SQL expression for the history's first epoch, in a query on the table `chain`. It does not depend on that value being intact.
 pub(super) const FIRST_EPOCH: &str = "(SELECT min(epoch) FROM (

@@ -22,6 +22,7 @@
 )]
 
 mod accounts;
+mod builders;
 mod calendar;
 mod causes;
 mod export;
@@ -29,6 +30,7 @@ mod fee_text;
 mod fees;
 mod figures;
 mod file;
+mod first_epochs;
 mod import;
 mod income;
 mod journal;
@@ -41,26 +43,30 @@ mod row;
 mod rows;
 mod shared_losses;
 mod tables;
+mod tenures;
 #[cfg(test)]
 mod tests;
 mod transaction;
 
 pub use accounts::{Accounts, PaidBlock, Payments, Validators, attesters};
+pub use builders::{BuilderTotals, by_builder};
 pub use calendar::Date;
 pub use causes::reason_text;
 pub use export::{EXPORT_BYTES, Exported};
 pub use fees::{BidPayload, Fee, FeeOutcome};
 pub use figures::{
-    Day, EpochEarnings, Gap, LastDay, Loss, MissedBlock, PaidDuty, Participation, Period, Proposal, Report,
-    Source, Summary, Totals, ValidatorEarnings,
+    Cause, Day, EpochEarnings, Gap, LastDay, Loss, MissedBlock, PaidDuty, Participation, Period, Proposal,
+    Report, Source, Summary, Totals, ValidatorEarnings,
 };
 pub use file::{FileError, HistoryFile, Progress, files};
+pub use first_epochs::FirstEpochs;
 pub use import::{ImportError, Imported, import_history, restore_history};
 pub use journal::{Journal, Seen, Signatures};
 pub use latest::Latest;
-pub use losses::{Cause, by_cause};
+pub use losses::by_cause;
 pub use reader::Reader;
 pub use received::{AccountChange, Execution, FeeEvidence, UnknownReason};
 pub use rows::{export_rows, import_rows};
 pub use tables::Csv;
+pub use tenures::Tenures;
 pub use transaction::transaction_hash;

@@ -4,37 +4,15 @@ use std::collections::BTreeMap;
 
 use cluster::words::count;
 use duty::Reason;
-use serde::Serialize;
 
 use super::causes::reason_text;
-use super::figures::{Loss, PaidDuty, Participation};
+use super::figures::{Cause, Loss, PaidDuty, Participation};
 
 /// The reason code and text shown for all rewards lost in a cluster outage. In an outage, each kind of duty fails with a different reason,
 /// such as no consensus or too few partial signatures. Using this one instead groups them into a single entry.
 const TOO_FEW_NODES: (&str, &str) = ("too_few_nodes", "too many nodes were offline for the cluster to sign");
 const STEPS_OF_A_STANDSTILL: [Reason; 3] =
     [Reason::Undecided, Reason::RandaoIncomplete, Reason::PartialsMissing];
-
-/// The rewards lost to one cause, summed over all duties that have the same failure reason and the same set of absent operators.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Cause {
-    /// A description of the affected duties, such as `1 block, 2 attestations`.
-    pub what: String,
-    /// The machine-readable code for why these duties lost rewards. It is `too_few_nodes` if they failed because too few of the cluster's
-    /// nodes took part.
-    pub reason: String,
-    pub why: &'static str,
-    /// The names of the operators who did not sign these duties or were offline for them, as seen by this node.
-    pub missing: Vec<String>,
-    /// The Unix time of the first duty that lost rewards for this reason.
-    pub since: u64,
-    /// The Unix time, in seconds, of the latest duty that lost rewards for this reason.
-    pub time: u64,
-    /// The index of the validator that lost the rewards. `None` unless all duties in this group belong to one validator.
-    pub validator: Option<u64>,
-    /// The maximum possible rewards minus the earned rewards, summed over the duties in this group.
-    pub lost_gwei: i64,
-}
 
 /// Groups the records of lost rewards by cause. The cause with the most recent loss comes first.
 pub fn by_cause(losses: &[Loss], operators: &[Participation]) -> Vec<Cause> {

@@ -15,6 +15,7 @@ use diagnosis::rewards::{ASSESSED_EPOCHS, Earning, EpochRewards};
 use eth::PublicKeyBytes;
 use rusqlite::{Connection, Params, Row};
 
+use super::builders::by_builder;
 use super::calendar::{Calendar, Date};
 use super::fees::Fee;
 use super::figures::{
@@ -23,6 +24,7 @@ use super::figures::{
 };
 use super::file::{CLUSTER, FIRST_EPOCH, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect_to_read, signed};
 use super::income::Block;
+use super::losses::by_cause;
 use super::row::{bounds, json, name, number, optional, text, totals};
 
 /// The number of recent epochs whose earnings a [`Summary`] lists.
@@ -144,6 +146,9 @@ impl Reader {
         let (first, end) = self
             .file
             .query_row(known, [signed(year.start)], |row| Ok((optional(row, 0)?, optional(row, 1)?)))?;
+
+        let (month, operators) =
+            (calendar.epochs_of(today.back(29), today), self.operators(today.back(29), today)?);
         Ok(Summary {
             since: first.map(|epoch| calendar.time_of_epoch(epoch)),
             until: end.map(|epoch| calendar.time_of_epoch(epoch)),
@@ -158,7 +163,10 @@ impl Reader {
             validators: self.validators(today.back(29), today)?,
             proposals: self.proposals(&year, SHOWN_ROWS)?,
             losses: self.losses(&year, SHOWN_ROWS)?,
-            operators: self.operators(today.back(29), today)?,
+            causes: by_cause(&self.losses(&month, i64::MAX)?, &operators),
+            fees: self.latest_fees(SHOWN_ROWS as u32)?,
+            builders: by_builder(&self.fees(&month)?),
+            operators,
             days,
         })
     }
@@ -430,6 +438,10 @@ impl Reader {
 
     /// Returns what the fee recipient was owed and what it received for each of the latest `most` checked blocks, newest first.
     pub fn latest_fees(&self, most: u32) -> Result<Vec<Fee>, FileError> {
+        if !self.file.table_exists(None, "fees")? {
+            return Ok(Vec::new());
+        }
+
         let query = "SELECT min(epoch), max(epoch) FROM (SELECT epoch FROM fees ORDER BY slot DESC LIMIT ?)";
         let epochs =
             self.file.query_row(query, [most], |row| Ok(optional(row, 0)?.zip(optional(row, 1)?)))?;

@@ -53,7 +53,7 @@ pub enum UnknownReason {
     NoExecutionNode,
     /// The execution client did not return the receipt or the balances.
     ExecutionNodeFailed,
-    /// The fee recipient has other income or spending in the block, so its balance change does not show how much the payload paid it.
+    /// The fee recipient is a contract, or has other income or spending in the block, so its balance change does not show how much the payload paid it.
     OtherPayments,
     /// The builder's payload is empty, and this node fetched no block of its own for that slot to compare it with. So it cannot tell
     /// whether the builder withheld fees, or whether there were none to earn.
@@ -80,6 +80,8 @@ pub struct AccountChange {
     pub wei: i128,
     /// Whether the account's nonce changed, which means that it probably spent something.
     pub has_sent: bool,
+    /// Whether the account may have code that passes its income on. Its balance is then no upper bound on that income.
+    pub may_pay_out: bool,
 }
 
 /// A lower or upper bound on what a payload paid the fee recipient, and the source of that figure, such as a receipt or a balance change.
@@ -124,6 +126,7 @@ struct Gain {
     wei: u128,
     /// Whether a fee recipient also spent funds in the block. If so, `wei` may understate its income.
     has_spent: bool,
+    may_have_paid_out: bool,
 }
 
 impl FeeEvidence {
@@ -171,7 +174,7 @@ impl Bound {
 
 impl Gain {
     fn of(accounts: &[AccountChange], payload: &Payload) -> Gain {
-        let mut gain = Gain { wei: 0, has_spent: false };
+        let mut gain = Gain { wei: 0, has_spent: false, may_have_paid_out: false };
         for account in accounts {
             let withdrawals = payload.withdrawals.iter().filter(|one| one.address == account.address);
             let withdrawn_gwei: i128 = withdrawals.map(|one| i128::from(one.amount)).sum();
@@ -179,6 +182,7 @@ impl Gain {
             // Spending by a previous recipient must not hide what the current one receives.
             gain.wei = gain.wei.saturating_add(u128::try_from(change).unwrap_or(0));
             gain.has_spent |= change < 0 || account.has_sent;
+            gain.may_have_paid_out |= account.may_pay_out;
         }
         gain
     }
@@ -338,7 +342,7 @@ impl Received {
 }
 
 /// Returns an upper bound on what the fee recipient received in a block, based on its balance increase `gain`. Returns `None` if the
-/// recipient sent a transaction or its balance fell, because it has then spent an unknown amount.
+/// recipient sent a transaction, its balance fell, or it is a contract, because it may then have spent an unknown amount.
 ///
 /// `transferred` is what the block's transactions sent to the recipient, in Wei. If `gain` is at least that much, the recipient is assumed
 /// to have kept all its income, and the bound is `gain`.
@@ -346,7 +350,7 @@ impl Received {
 /// A smaller `gain` suggests a contract that immediately forwards what it receives, which needs no transaction of its own. The bound is
 /// then `gain` plus `transferred`.
 fn most_by_balance(gain: Gain, transferred: u128) -> Option<Bound> {
-    if gain.has_spent {
+    if gain.has_spent || gain.may_have_paid_out {
         return None;
     }
     if gain.wei < transferred {

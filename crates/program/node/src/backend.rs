@@ -413,11 +413,6 @@ impl Backend for EngineBackend {
         results
     }
 
-    fn signs_for_all(&self) -> bool {
-        let Some((signers, chain)) = self.signers.as_ref().zip(self.chain.as_ref()) else { return false };
-        signers.assignment().validator_count() >= chain.config.fee_recipients.len()
-    }
-
     fn note_client_settings(&self, settings: ClientSettings) {
         if let Some(chain) = &self.chain {
             chain.note_client_settings(settings);

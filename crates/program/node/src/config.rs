@@ -1,6 +1,6 @@
 //! The configuration of a running node.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,9 +12,6 @@ use store::DataDirectory;
 use store::cluster_files::MembershipConfig;
 use telemetry::logging::Counters;
 use url::Url;
-
-const DEFAULT_MONITORING_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 3620);
-const DEFAULT_VALIDATOR_API_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 3600);
 
 /// The operator's configuration of a node. Error messages refer to the corresponding command-line flags.
 ///
@@ -69,6 +66,8 @@ pub struct Config {
     /// block even if it was built locally. While a node with this setting is connected, all nodes send locally built blocks in full.
     pub full_blocks: bool,
     pub monitoring_address: SocketAddr,
+    /// Whether every HTTP request must name a local host. `None` leaves that to the listen address.
+    pub local_hosts_only: Option<bool>,
     pub alerts: telemetry::alerts::Config,
     /// The TCP listen addresses for peers. If empty, the node only makes outgoing connections.
     pub p2p_tcp_addresses: Vec<SocketAddr>,
@@ -187,18 +186,17 @@ impl Config {
     }
 
     pub(crate) fn monitoring_host_check(&self) -> HostCheck {
-        self.host_check(self.monitoring_address, DEFAULT_MONITORING_ADDRESS)
+        self.host_check(self.monitoring_address)
     }
 
     pub(crate) fn validator_api_host_check(&self) -> HostCheck {
-        let check = |address| self.host_check(address, DEFAULT_VALIDATOR_API_ADDRESS);
-        self.validator_api_address.map(check).unwrap_or_default()
+        self.validator_api_address.map(|address| self.host_check(address)).unwrap_or_default()
     }
 
-    /// An operator who has chosen an address may reach it by any name. A fleet chooses its nodes' ports itself.
-    fn host_check(&self, address: SocketAddr, default: SocketAddr) -> HostCheck {
-        let is_default = address == default || (self.fleet_cluster.is_some() && address.ip() == default.ip());
-        if is_default { HostCheck::AllClients } else { HostCheck::Browsers }
+    /// An operator who has opened an address to other machines may reach it by any name.
+    fn host_check(&self, address: SocketAddr) -> HostCheck {
+        let is_loopback = address.ip().to_canonical().is_loopback();
+        if self.local_hosts_only.unwrap_or(is_loopback) { HostCheck::AllClients } else { HostCheck::Browsers }
     }
 
     /// Returns all beacon node URLs: the main ones, then the fallbacks, then the spares. Spares are rate-limited, and used only when no

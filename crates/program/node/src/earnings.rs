@@ -10,12 +10,16 @@ mod sync_positions;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use beacon::client::RewardSource;
 use block_log::BlockLog;
-use earnings::{Accounts, FileError, HistoryFile, Payments, Progress, Summary, Validators, attesters};
+use cluster::GroupKey;
+use earnings::{
+    Accounts, FileError, FirstEpochs, HistoryFile, Payments, Progress, Summary, Tenures, Validators,
+    attesters,
+};
 use eth::{Epoch, Slot};
 pub(crate) use fee_check::FeeCheck;
 use qbft::PeerIndex;
@@ -73,6 +77,10 @@ pub(crate) struct Collector {
     note: Option<String>,
     /// The first epoch for which `log_new_gaps` has not decided yet whether it is a gap.
     undecided: Epoch,
+    /// The validators under the doppelganger check, as last stored. `None` until then.
+    unchecked: Option<Arc<BTreeSet<GroupKey>>>,
+    first_epochs: FirstEpochs,
+    tenures: Tenures,
 }
 
 impl Collector {
@@ -113,6 +121,9 @@ impl Collector {
             proven: None,
             note: None,
             undecided: Epoch(0),
+            unchecked: None,
+            first_epochs: FirstEpochs::new(),
+            tenures: Tenures::default(),
         }
     }
 
@@ -144,6 +155,7 @@ impl Collector {
         loop {
             let Err(error) = self.collect().await;
             self.unfinished.clear();
+            self.unchecked = None;
             let file = self.file.path().display().to_string();
             // If a new file fails too, the disk is at fault, and the file that was set aside must not be overwritten.
             if error.is_damage()
@@ -187,7 +199,8 @@ impl Collector {
         loop {
             let slot = self.pace.next_slot().await;
             let epoch = self.chain.config.spec.epoch_of(slot);
-            let validators = self.validators();
+            self.note_unchecked(epoch).await?;
+            let Some(validators) = self.validators() else { continue };
             if self.progress.first.is_none() && !attesters(&validators, Epoch(epoch.0 + 1)).is_empty() {
                 self.on_disk(move |file| file.begin(epoch)).await?;
                 self.show().await?;
@@ -243,14 +256,42 @@ impl Collector {
         expired
     }
 
-    fn validators(&self) -> Validators {
-        self.chain
-            .config
-            .status
-            .chain_validators()
-            .iter()
-            .map(|validator| (validator.index, validator.clone()))
-            .collect()
+    /// Stores when validators enter and pass the doppelganger check. A restored node checks validators that the cluster runs already.
+    async fn note_unchecked(&mut self, now: Epoch) -> Result<(), FileError> {
+        let status = &self.chain.config.status;
+        let (unchecked, was_restored) =
+            status.read(|state| (Arc::clone(&state.holds.unchecked.validators), state.was_restored));
+        if self.unchecked.as_ref() == Some(&unchecked) {
+            return Ok(());
+        }
+
+        self.unchecked = Some(Arc::clone(&unchecked));
+        let entering = if was_restored { Arc::default() } else { Arc::clone(&unchecked) };
+        self.first_epochs = self.on_disk(move |file| file.note_unchecked(&entering, &unchecked, now)).await?;
+        Ok(())
+    }
+
+    /// Returns the present and the removed validators, or `None` while some are unknown. Updates their tenures.
+    fn validators(&mut self) -> Option<Validators> {
+        let status = &self.chain.config.status;
+        let (present, removed) = (status.chain_validators(), status.removed_on_chain()?);
+        if present.is_empty() {
+            return None;
+        }
+
+        self.tenures = Tenures::default();
+        for (validator, last_epoch) in removed.iter() {
+            self.tenures.end(validator.index, *last_epoch);
+        }
+
+        let mut validators = Validators::new();
+        for validator in removed.iter().map(|(validator, _)| validator).chain(present.iter()) {
+            if let Some(first) = self.first_epochs.get(&GroupKey(validator.pubkey)) {
+                self.tenures.begin(validator.index, *first);
+            }
+            validators.insert(validator.index, validator.clone());
+        }
+        Some(validators)
     }
 
     /// Returns the next epoch whose rewards should be fetched, or `None` if no finished epoch is due.
@@ -295,7 +336,7 @@ impl Collector {
         let seen = journal.seen(epoch, spec);
         let Unfinished { mut payments, is_inherited, .. } =
             self.unfinished.remove(&epoch).unwrap_or_default();
-        payments.epoch = epoch;
+        (payments.epoch, payments.tenures) = (epoch, self.tenures.clone());
         payments.proposers = payments.proposers.take().or(seen.proposers(epoch));
         let mut query = RewardsQuery { source: &source, pace: &mut self.pace, spec, head };
         let (is_complete, unreported) =
@@ -314,7 +355,7 @@ impl Collector {
                 Err(unreported) => (false, Some(unreported)),
             };
         // A node that was stopped has not seen these blocks published.
-        let own = payments.blocks.iter().filter(|(_, block)| validators.contains_key(&block.proposer));
+        let own = payments.blocks.iter().filter(|(_, block)| payments.is_ours(block.proposer, validators));
         self.chain.check_fees_of(own.map(|(slot, block)| (*slot, block.root)));
         let is_latest = self.proven.is_none_or(|(latest, _)| latest <= epoch);
         if is_complete && is_latest {

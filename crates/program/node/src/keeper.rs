@@ -22,6 +22,7 @@ pub(crate) mod link;
 pub(crate) mod openness;
 pub(crate) mod proposer_config;
 pub(crate) mod protection;
+mod removed;
 pub(crate) mod request;
 pub(crate) mod share_bundle;
 pub(crate) mod start_state;
@@ -84,6 +85,7 @@ pub(crate) struct Keeper {
     /// Held while creating a share bundle, an encrypted copy of the node's key shares for recovery. Only one is created at a time, because
     /// that decrypts all keystores and uses a lot of memory.
     sealing: tokio::sync::Mutex<()>,
+    removed: Mutex<removed::RemovedValidators>,
     #[cfg(target_os = "linux")]
     file_changes: tokio::sync::Mutex<file_changes::FileChanges>,
 }
@@ -115,6 +117,7 @@ impl Keeper {
             urgent_validators: OnceLock::new(),
             secret_files: OnceLock::new(),
             sealing: tokio::sync::Mutex::default(),
+            removed: Mutex::default(),
             #[cfg(target_os = "linux")]
             file_changes: tokio::sync::Mutex::default(),
         })
@@ -195,6 +198,15 @@ impl Keeper {
             }
             // Delete the key shares of previous cluster locks.
             Request::DeleteOldShares => done(block_in_place(|| self.delete_old_shares())),
+            Request::RemovedValidators => block_in_place(|| {
+                // Only the process that holds the ledger may move files.
+                self.opened()?;
+                let data = &self.config.data;
+                if !data.path(names::REMOVED_VALIDATORS).exists() {
+                    return Ok(Response::RemovedValidators(Default::default()));
+                }
+                Ok(Response::RemovedValidators(self.removed.lock().list(data, &*self.lock()?)?))
+            }),
             Request::Leave => done(block_in_place(|| {
                 let lock = self.lock()?;
                 let member = self.member()?;

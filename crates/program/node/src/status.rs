@@ -3,6 +3,7 @@
 pub(crate) mod attempts;
 pub(crate) mod permissions;
 pub(crate) mod proposer_config;
+pub(crate) mod removed;
 pub(crate) mod watch;
 
 use std::collections::BTreeSet;
@@ -22,6 +23,8 @@ use eth::Slot;
 use parking_lot::Mutex;
 use signer::Assignment;
 
+type RemovedOnChain = Arc<[(Validator, eth::Epoch)]>;
+
 /// The observed state of a running node, shared by its components and read by monitoring.
 pub(crate) struct Status {
     pub(crate) observations: Arc<Mutex<Observations>>,
@@ -29,6 +32,8 @@ pub(crate) struct Status {
     pub(crate) journal: Journal,
     pub(crate) earnings: Arc<Latest>,
     chain_validators: Mutex<Arc<Vec<Validator>>>,
+    /// The removed validators, each with its last epoch in the cluster. `None` while they are unknown.
+    removed_on_chain: Mutex<Option<RemovedOnChain>>,
 }
 
 impl Status {
@@ -43,6 +48,7 @@ impl Status {
             journal: Journal::default(),
             earnings: Arc::default(),
             chain_validators: Mutex::default(),
+            removed_on_chain: Mutex::default(),
         }
     }
 
@@ -93,6 +99,14 @@ impl Status {
 
     pub(crate) fn chain_validators(&self) -> Arc<Vec<Validator>> {
         Arc::clone(&self.chain_validators.lock())
+    }
+
+    pub(crate) fn set_removed_on_chain(&self, removed: RemovedOnChain) {
+        *self.removed_on_chain.lock() = Some(removed);
+    }
+
+    pub(crate) fn removed_on_chain(&self) -> Option<RemovedOnChain> {
+        self.removed_on_chain.lock().clone()
     }
 
     pub(crate) fn set_earnings(&self, summary: Summary) {

@@ -24,9 +24,15 @@ pub struct ChangeRecord {
     pub id: String,
     pub lock_hash: Root,
     pub title: String,
-    /// The first lines of [`values`].
+    /// From [`first_values`].
     pub values: Vec<String>,
+    /// Stored as `Done` once a new lock exists. [`ChangeRecord::seen_with`] tells whether the node has switched to it.
     pub state: ChangeState,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub changes_lock: bool,
+    /// The first epoch of the new lock, once the ceremony has fixed it. Added validators have none, because the nodes switch in turn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switch_epoch: Option<u64>,
     pub author: u8,
     pub created_s: u64,
     pub expires_s: u64,
@@ -51,7 +57,7 @@ pub enum ChangeState {
 }
 
 impl ChangeState {
-    pub fn name(self) -> &'static str {
+    pub fn text(self) -> &'static str {
         match self {
             ChangeState::Open => "open",
             ChangeState::Agreed => "agreed",
@@ -60,7 +66,7 @@ impl ChangeState {
             ChangeState::Declined => "declined",
             ChangeState::Failed => "failed",
             ChangeState::Expired => "expired",
-            ChangeState::Overtaken => "overtaken",
+            ChangeState::Overtaken => "superseded",
         }
     }
 }
@@ -85,6 +91,8 @@ impl ChangeRecord {
                 State::Expired => ChangeState::Expired,
                 State::Overtaken => ChangeState::Overtaken,
             },
+            changes_lock: entry.content().changes_lock(),
+            switch_epoch: entry.last_epoch().map(|last| last.0.saturating_add(1)),
             author: entry.author.0,
             created_s: entry.suggestion.created,
             expires_s: entry.suggestion.expires,
@@ -94,6 +102,13 @@ impl ChangeRecord {
             failed: positions(entry.said(Kind::Failure)),
             missing: positions(entry.missing()),
         }
+    }
+
+    /// Returns the change as a node with this lock shows it: a new lock is not done until the node has switched to it.
+    #[must_use]
+    pub fn seen_with(self, lock_hash: Root) -> ChangeRecord {
+        let is_ahead = self.state == ChangeState::Done && self.changes_lock && self.lock_hash == lock_hash;
+        if is_ahead { ChangeRecord { state: ChangeState::Agreed, ..self } } else { self }
     }
 }
 
@@ -120,8 +135,14 @@ pub fn values(content: &Content) -> Vec<String> {
     }
 }
 
+/// Returns a few lines by which an operator recognises a finished change.
 pub fn first_values(content: &Content) -> Vec<String> {
-    let mut lines = values(content);
+    let mut lines = match content {
+        Content::Exit { validators, .. } | Content::ExitFiles { validators, .. } => {
+            validators.iter().map(|exiting| format!("validator {}", exiting.index)).collect()
+        }
+        _ => values(content),
+    };
     let more = lines.len().saturating_sub(MOST_VALUES);
 
     lines.truncate(MOST_VALUES);
@@ -175,17 +196,29 @@ mod tests {
     }
 
     #[test]
+    fn a_new_lock_is_done_only_after_the_switch() {
+        let made =
+            ChangeRecord { changes_lock: true, switch_epoch: Some(7), ..record("ab", ChangeState::Done) };
+        let states = [Root::ZERO, Root([1; 32])].map(|lock_hash| made.clone().seen_with(lock_hash).state);
+        assert_eq!(states, [ChangeState::Agreed, ChangeState::Done]);
+        assert_eq!(record("ab", ChangeState::Done).seen_with(Root::ZERO).state, ChangeState::Done);
+
+        let json = serde_json::to_string(&made).expect("JSON");
+        assert!(json.contains(r#""state":"done","changes_lock":true,"switch_epoch":7,"#), "{json}");
+    }
+
+    #[test]
     fn a_change_keeps_its_format_and_its_last_state_after_the_node_has_deleted_it() {
         let place = tempfile::tempdir().expect("a directory");
         let (data, file) = (DataDirectory::at(place.path()), place.path().join("past-changes.json"));
         let states = |lock_hash| {
-            Vec::from_iter(read(&data, &[], lock_hash).expect("read").iter().map(|it| it.state.name()))
+            Vec::from_iter(read(&data, &[], lock_hash).expect("read").iter().map(|it| it.state.text()))
         };
 
         std::fs::write(&file, "[{").expect("written");
         update(&data, &[record("ab", ChangeState::Open)], Root::ZERO).expect("the damaged file is replaced");
         assert_eq!(std::fs::read_to_string(&file).expect("read"), format!("[{STORED}]"));
-        assert_eq!([states(Root::ZERO), states(Root([1; 32]))], [["expired"], ["overtaken"]]);
+        assert_eq!([states(Root::ZERO), states(Root([1; 32]))], [["expired"], ["superseded"]]);
 
         update(&data, &[record("ab", ChangeState::Done)], Root::ZERO).expect("written");
         update(&data, &[record("cd", ChangeState::Declined)], Root::ZERO).expect("written");

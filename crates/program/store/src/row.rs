@@ -14,6 +14,7 @@ pub struct Row {
     pub backup: Backup,
     /// What happens to the file when the node switches to a new cluster lock after a cluster change.
     pub switch: Switch,
+    pub edit: Edit,
     /// What the node process may do with the file when it runs in its sandbox.
     pub access: Access,
     /// What the node loses if this file is corrupt, such as "your signature for that exit is lost". `phalanx check` and `phalanx backup`
@@ -80,6 +81,19 @@ pub enum Switch {
     /// Marking a file as `Replaced` in `names::TABLE` does not make that happen. You must also write the code for that file in
     /// `LockRotation::switch`.
     Replaced,
+}
+
+/// How the file gets into the new directory that `phalanx edit` makes, while the old node may still be running.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Edit {
+    /// It belongs to the old node. The operator moves the ledger and the settings, if the new node needs them.
+    Left,
+    /// The ceremony writes it together with the new lock.
+    ByCeremony,
+    /// It is copied unchanged.
+    Taken,
+    /// `edit` has its own code for it, because a plain copy would be wrong.
+    Converted,
 }
 
 /// What a sandboxed node is allowed to do with a file, or with the files in a directory. A compromised node has the same rights.

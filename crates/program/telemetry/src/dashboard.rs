@@ -7,30 +7,21 @@ mod chart;
 mod earnings;
 mod validators;
 
-use std::convert::Infallible;
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Query, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn};
-use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use beacon::server::HostCheck;
+use diagnosis::NodeStatus;
 use diagnosis::banner::Banner;
-use diagnosis::{NodeStatus, diagnose};
 use serde::{Deserialize, Serialize};
-use tokio::sync::Semaphore;
 
 use crate::monitor::Monitor;
-
-/// The minimum interval between two update events sent to one open page.
-const BETWEEN_EVENTS: Duration = Duration::from_secs(3);
-
-/// Limits how many open pages may subscribe to updates at once. Each occupies a connection, and metrics scrapers need the rest.
-static FOLLOWERS: Semaphore = Semaphore::const_new(16);
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
@@ -51,7 +42,7 @@ const FILES: [(&str, &str, &str); 10] = [
     ("/dashboard/icon.svg", "image/svg+xml", include_str!("dashboard/page/icon.svg")),
 ];
 
-/// Returns the routes for the page, its data, and the event stream that makes the page reload that data.
+/// Returns the routes for the page and its data.
 pub fn routes() -> Router<Monitor> {
     let with_file = |router: Router<Monitor>, (path, kind, text): (&str, &'static str, &'static str)| {
         router.route(path, get(move || async move { ([(header::CONTENT_TYPE, kind)], text) }))
@@ -63,7 +54,6 @@ pub fn routes() -> Router<Monitor> {
         .route("/chart.svg", get(chart))
         .route("/exits.json", get(exits))
         .route("/status.json", get(status))
-        .route("/status/events", get(events))
         .layer(from_fn(guard))
 }
 
@@ -88,6 +78,8 @@ struct PageData {
     stake: validators::Stake,
     /// The validators' earnings, or `None` until the node has loaded their history.
     earnings: Option<earnings::Earnings>,
+    /// The builders that this node asks for bids, each with the largest promise that counts, in Gwei.
+    builders: BTreeMap<String, u64>,
     /// The RGB colours of the chart series, in series order.
     colours: &'static [(u8, u8, u8)],
 }
@@ -98,6 +90,7 @@ async fn status(State(monitor): State<Monitor>, Query(extent): Query<Extent>) ->
     let mut status = NodeStatus::of(identity, me.0.into(), &observed, clock.now(), spec);
     let summaries = Arc::clone(&observed.validators);
     let on_chain = observed.history.validators();
+    let builders = observed.builders.trusted_gwei.clone();
     drop(observed);
     if !extent.brief {
         status.list_validators(&on_chain);
@@ -107,6 +100,7 @@ async fn status(State(monitor): State<Monitor>, Query(extent): Query<Extent>) ->
         status,
         stake: validators::Stake::of(identity.validators, &summaries),
         earnings: monitor.node.earnings.summary().as_deref().map(earnings::Earnings::of),
+        builders,
         colours: &chart::COLOURS,
     })
 }
@@ -132,34 +126,6 @@ async fn chart(State(monitor): State<Monitor>, Query(wanted): Query<chart::Wante
             .into_response(),
         None => (StatusCode::INTERNAL_SERVER_ERROR, "failed to draw the chart").into_response(),
     }
-}
-
-/// Streams an event whenever something changes. A new slot counts as a change, so a page that receives nothing knows that the node is gone.
-async fn events(State(monitor): State<Monitor>) -> Response {
-    let Ok(follower) = FOLLOWERS.try_acquire() else {
-        return (
-            StatusCode::SERVICE_UNAVAILABLE,
-            "too many dashboard tabs are open for this node: close one",
-        )
-            .into_response();
-    };
-    let events =
-        futures::stream::unfold((monitor, None, follower), |(monitor, reported, follower)| async move {
-            loop {
-                tokio::time::sleep(BETWEEN_EVENTS).await;
-                let now = monitor.clock.now();
-                let count = monitor.observed().history.changes();
-                let verdict = diagnose(&monitor.facts());
-                let state = Some((count, verdict.title, monitor.spec.slot_at_ns(now.0)));
-                if state != reported {
-                    return Some((
-                        Ok::<_, Infallible>(Event::default().event("change").data(count.to_string())),
-                        (monitor, state, follower),
-                    ));
-                }
-            }
-        });
-    Sse::new(events).keep_alive(KeepAlive::default()).into_response()
 }
 
 /// Rejects cross-origin requests, and public host names on any address. Adds security headers to all other responses.

@@ -14,6 +14,8 @@ pub struct BuilderStatus {
     /// to sign without them.
     pub blocking: BTreeSet<PeerIndex>,
     pub configured: Vec<String>,
+    /// The largest promise that counts, for each of `configured`.
+    pub trusted_gwei: BTreeMap<String, u64>,
     /// Whether this node's operator has set `builder-api`, to either value.
     pub has_own_setting: bool,
     /// True if this node requests only locally built blocks.

@@ -26,7 +26,7 @@ impl Stages {
         self.0.is_empty()
     }
 
-    pub(crate) fn has(&self, wanted: [Stage; 2]) -> bool {
+    pub(crate) fn has<const N: usize>(&self, wanted: [Stage; N]) -> bool {
         wanted.iter().any(|stage| self.0.contains_key(stage))
     }
 
@@ -68,6 +68,11 @@ impl Facts {
     }
 
     pub(crate) fn have_duties_ended(&self) -> bool {
-        self.has_no_duties() && self.stages.has([Stage::Exited, Stage::Withdrawn])
+        self.have_proposals_ended() && !self.is_in_sync_committee
+    }
+
+    /// An exited validator proposes no block, but stays in its sync committee.
+    pub(crate) fn have_proposals_ended(&self) -> bool {
+        self.active == 0 && self.stages.has([Stage::Exited, Stage::Withdrawn])
     }
 }

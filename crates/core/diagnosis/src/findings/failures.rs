@@ -27,6 +27,12 @@ pub fn remembered(facts: &Facts) -> Vec<Finding> {
 
     let mut findings: Vec<Finding> =
         facts.failures.iter().filter_map(|failure| finding(failure, facts)).collect();
+    if facts.have_proposals_ended() {
+        findings.retain(|finding| {
+            matches!(finding.key, Subject::Loss(DutyKind::SyncMessage | DutyKind::SyncContribution))
+        });
+    }
+
     findings.sort_by_key(|finding| match finding.key {
         Subject::Loss(DutyKind::Proposer) => 0,
         Subject::Building(_) | Subject::Publishing(_) | Subject::Unsigned(_) => 1,

@@ -96,7 +96,7 @@ pub(super) fn poor_rewards(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
 
 pub(super) fn broken_trust(facts: &Facts) -> Option<Finding> {
     let BrokenTrust { slot, builder, command } = facts.broken_trust.as_ref()?;
-    if facts.have_duties_ended() {
+    if facts.have_proposals_ended() {
         return None;
     }
 

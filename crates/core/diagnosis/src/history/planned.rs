@@ -57,7 +57,6 @@ impl History {
         while self.planned.len() > EPOCHS as usize {
             self.planned.pop_first();
         }
-        self.count_change();
     }
 }
 

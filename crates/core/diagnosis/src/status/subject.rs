@@ -82,6 +82,10 @@ pub enum Subject {
     SyncCommittee,
     /// The doppelganger check holds back some validators, while the node signs for the others.
     DoppelgangerCheck,
+    /// A validator that has left the cluster is active, and nobody attests for it.
+    RemovedValidator,
+    /// The node has key shares of removed validators that no longer depend on them.
+    RemovedShares,
     /// The node with this peer index is offline or unable to do its duties.
     Peer(usize),
     /// The node with this peer index is connected, but did not sign the latest attestations.
@@ -122,7 +126,7 @@ pub enum Subject {
 /// Returns a table of every kind of problem, each with the name that identifies it in JSON and alerts.
 ///
 /// Some variants need the index of a peer, beacon node or signer. `position` fills in that index, and does not affect the names.
-fn names(position: usize) -> [(Subject, &'static str); 69] {
+fn names(position: usize) -> [(Subject, &'static str); 71] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -157,6 +161,8 @@ fn names(position: usize) -> [(Subject, &'static str); 69] {
         (Subject::Deposit, "deposit"),
         (Subject::SyncCommittee, "sync_committee"),
         (Subject::DoppelgangerCheck, "doppelganger_check"),
+        (Subject::RemovedValidator, "removed_validator"),
+        (Subject::RemovedShares, "removed_shares"),
         (Subject::Peer(position), "node"),
         (Subject::PeerSigning(position), "signing"),
         (Subject::BeaconNode(position), "beacon_node"),

@@ -49,7 +49,11 @@ impl Topic {
 
         match subject {
             Backup => Topic::Backup,
-            Permissions | SharesEnd | Risk(RemoteSigner(_) | Keymanager) => Topic::Keys,
+            Permissions
+            | SharesEnd
+            | RemovedValidator
+            | RemovedShares
+            | Risk(RemoteSigner(_) | Keymanager) => Topic::Keys,
             BeaconNode(_) | Building(_) | Publishing(_) | Degradation(_) | LateHeads | Split | Stall
             | Finality | ForkSchedule => Topic::BeaconNodes,
             TwoClientRule => Topic::Diversity,

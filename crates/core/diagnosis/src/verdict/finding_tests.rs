@@ -406,3 +406,19 @@ fn a_bar_names_its_validators() {
     observed.set_holds(duty::Holds::default());
     assert!(observed.risks_at(duty::Time(0)).is_empty());
 }
+
+#[test]
+fn a_removed_validator_is_a_problem_while_it_is_silent_and_a_task_once_it_runs_elsewhere() {
+    use crate::removed::{RemovedState, RemovedValidator};
+
+    let shown = |state| {
+        let removed = RemovedValidator { public_key: cluster::GroupKey(eth::PublicKeyBytes([1; 48])), state };
+        let verdict = diagnose(&Facts { removed: Some([removed].into()), ..healthy(4) });
+        Vec::from_iter(
+            verdict.problems.iter().chain(&verdict.tasks).map(|finding| (finding.key, verdict.level)),
+        )
+    };
+    assert_eq!(shown(RemovedState::Silent), [(Subject::RemovedValidator, Level::Poor)]);
+    assert_eq!(shown(RemovedState::AttestingElsewhere), [(Subject::RemovedShares, Level::Good)]);
+    assert_eq!(shown(RemovedState::Unknown), []);
+}

@@ -99,6 +99,7 @@ pub(crate) fn payments(epoch: Epoch, reward: AttestationReward, spec: &Spec) -> 
     let block = PaidBlock { reward: Some(48_000_000), ..PaidBlock::default() };
     Payments {
         epoch,
+        tenures: earnings::Tenures::default(),
         anchor: Root::ZERO,
         blocks: slots_of(epoch, spec).map(|slot| (slot, block.clone())).collect(),
         proposers: Some(BTreeMap::new()),

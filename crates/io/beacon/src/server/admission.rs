@@ -9,16 +9,17 @@ use axum::extract::{Request, State};
 use axum::http::header::ORIGIN;
 use axum::http::{HeaderMap, Method};
 
-use super::{ApiError, App, Backend, HostCheck};
+use super::{ApiError, App, Backend};
 
 /// Middleware that rejects browser requests, unsupported methods and paths that are not normalised.
 pub(crate) async fn admit<B: Backend>(
     State(app): State<Arc<App<B>>>,
     request: Request,
 ) -> Result<Request, ApiError> {
-    let needs_client = !app.backend.signs_for_all();
-    let host_check = if needs_client { HostCheck::Browsers } else { app.config.host_check };
-    host_check.check(&request).map_err(|error| ApiError::new(403, "web_page", error.to_string()))?;
+    app.config
+        .host_check
+        .check(&request)
+        .map_err(|error| ApiError::new(403, "web_page", error.to_string()))?;
 
     if is_from_web_page(request.headers()) {
         let message = "the validator API does not accept browser requests; use a validator client, or another program that does not set the \

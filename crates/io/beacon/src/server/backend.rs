@@ -205,11 +205,6 @@ pub trait Backend: Clone + Send + Sync + 'static {
 
     /// Records the fee recipients or builder registrations that a validator client has sent, which show how it is configured.
     fn note_client_settings(&self, _settings: ClientSettings) {}
-
-    /// Whether the node signs for all its validators itself, so that it needs no validator client.
-    fn signs_for_all(&self) -> bool {
-        false
-    }
 }
 
 /// The fee recipients or builder registrations that a validator client has sent, which show how the client is configured.

@@ -3,15 +3,21 @@
 //! With DNS rebinding, a web page points its own name at this machine, and can then read the responses. The request still names the
 //! page's host, which is never a local one.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::LazyLock;
 
 use axum::extract::Request;
 use axum::http::header::{HOST, USER_AGENT};
 use axum::http::uri::Authority;
 
 /// Public DNS serves no name with these endings.
-const LOCAL_SUFFIXES: [&str; 6] =
-    [".localhost", ".localdomain", ".local", ".internal", ".home.arpa", ".dappnode"];
+const LOCAL_SUFFIXES: [&str; 7] =
+    [".svc", ".localhost", ".localdomain", ".local", ".internal", ".home.arpa", ".dappnode"];
+
+/// The names in `/etc/hosts`, as of the first request with another name. No web page can make them point elsewhere.
+static PINNED_NAMES: LazyLock<BTreeSet<String>> =
+    LazyLock::new(|| names_in(&std::fs::read_to_string("/etc/hosts").unwrap_or_default()));
 
 /// Which requests must name a local host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,6 +70,12 @@ fn is_local(host: &str) -> bool {
         || absolute == "localhost"
         || LOCAL_SUFFIXES.iter().any(|suffix| absolute.ends_with(suffix))
         || rustix::system::uname().nodename().to_bytes().eq_ignore_ascii_case(absolute.as_bytes())
+        || PINNED_NAMES.contains(absolute)
+}
+
+fn names_in(hosts: &str) -> BTreeSet<String> {
+    let entries = hosts.lines().filter_map(|line| line.split('#').next());
+    entries.flat_map(|entry| entry.split_whitespace().skip(1)).map(str::to_ascii_lowercase).collect()
 }
 
 #[cfg(test)]
@@ -90,9 +102,16 @@ mod tests {
             "phalanx-0.phalanx.default.svc.cluster.local.:3620",
             "node.phalanx.public.dappnode:3620",
             "nuc.home.arpa",
+            "phalanx.default.svc:3620",
         ] {
             assert!(is_served(HostCheck::AllClients, host, "Mozilla/5.0"), "{host}");
         }
+    }
+
+    #[test]
+    fn the_names_in_the_hosts_file_are_local_and_its_comments_are_not() {
+        let names = names_in("# site.example\n127.0.0.1\tVC.example.org  alias # old.example\n\n");
+        assert_eq!(Vec::from_iter(names), ["alias", "vc.example.org"]);
     }
 
     #[test]

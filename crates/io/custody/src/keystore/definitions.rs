@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use eth::PublicKeyBytes;
+use eth::{Address, PublicKeyBytes};
 use saphyr_parser::{Event, Parser};
 use zeroize::Zeroizing;
 
@@ -62,16 +62,8 @@ impl Definitions {
     /// disabled.
     pub(super) fn read(&mut self, path: &Path) -> Result<(), Error> {
         let unusable = |why: String| Error::Definitions { path: path.to_owned(), why };
-        if !path.is_file() {
-            return Err(unusable("it is not a regular file or a symlink to one".to_owned()));
-        }
-        let bytes = read_limited(path, MAX_BYTES)?;
-        if bytes.len() > MAX_BYTES {
-            return Err(unusable(format!("the file is larger than {MAX_BYTES} bytes")));
-        }
-        let text = cluster::text::decode(&bytes).map_err(|why| unusable(why.to_string()))?;
 
-        for entry in entries(&text).map_err(unusable)? {
+        for entry in read_entries(path)? {
             self.disabled.extend(entry.disabled_key().map_err(unusable)?);
             self.passwords.extend(password_in(&entry.fields));
         }
@@ -86,6 +78,34 @@ impl Definitions {
             None => !self.disabled.is_empty(),
         }
     }
+}
+
+/// Returns the fee recipients that Lighthouse's `validator_definitions.yml` at `path` sets for single validators.
+///
+/// # Errors
+/// The file is unreadable, or is no list of validators.
+pub fn defined_fee_recipients(path: &Path) -> Result<Vec<(PublicKeyBytes, Address)>, Error> {
+    let recipient = |Entry { fields, .. }: Entry| {
+        Some((
+            fields.get("voting_public_key")?.parse().ok()?,
+            fields.get("suggested_fee_recipient")?.parse().ok()?,
+        ))
+    };
+    Ok(read_entries(path)?.into_iter().filter_map(recipient).collect())
+}
+
+fn read_entries(path: &Path) -> Result<Vec<Entry>, Error> {
+    let unusable = |why: String| Error::Definitions { path: path.to_owned(), why };
+    if !path.is_file() {
+        return Err(unusable("it is not a regular file or a symlink to one".to_owned()));
+    }
+    let bytes = read_limited(path, MAX_BYTES)?;
+    if bytes.len() > MAX_BYTES {
+        return Err(unusable(format!("the file is larger than {MAX_BYTES} bytes")));
+    }
+    let text = cluster::text::decode(&bytes).map_err(|why| unusable(why.to_string()))?;
+
+    entries(&text).map_err(unusable)
 }
 
 impl Entry {

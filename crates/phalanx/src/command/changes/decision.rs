@@ -6,57 +6,66 @@ use std::process::ExitCode;
 use anyhow::{Context, bail, ensure};
 use cluster::OperatorName;
 use error_help::Explanation;
-use reconfiguration::{Entry, Kind, SuggestionPool};
+use reconfiguration::{Entry, Kind, State, SuggestionPool};
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;
+use store::past_changes::ChangeState;
 
-use super::consent::{self, CheckedChange, CheckedSuggestion, ConsentFlags};
-use super::outcome::Outcome;
-use super::pending_changes::PendingChanges;
-use super::screen;
+use super::consent::{self, CheckedSuggestion, ConsentFlags};
+use super::node::OpenedNode;
+use super::outcome::{Listed, Outcome};
+use super::pending_changes::{PendingChanges, prefix};
+use super::{screen, wait};
 use crate::arguments::{Approve, Approver, Decline};
 use crate::errors::Help;
 use crate::terminal;
 
 /// Shows a suggested cluster change, prompts for confirmation, and approves it.
 pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow::Result<ExitCode> {
-    let mut pending_changes = PendingChanges::open(&approver.node)?;
-    let none = match PendingInvitation::unused(&pending_changes.stored) {
+    let mut node = OpenedNode::open(approver)?;
+    let digits = chosen.id.as_deref().map(|id| prefix(id, chosen.yes)).transpose()?;
+
+    // The others' approvals were enough, or a script repeats its command.
+    let known = digits.as_deref().and_then(|digits| Listed::find(&node.changes, digits));
+    if let Some(done) = known.filter(|known| known.record.state == ChangeState::Done) {
+        terminal::say(&format!(
+            "Suggestion {:.8} is already in effect, so it needs no approval.",
+            done.record.id
+        ))?;
+        Outcome::Unchanged.report_with(Some(done));
+        return Ok(ExitCode::SUCCESS);
+    }
+
+    let none = match PendingInvitation::unused(&node.changes.stored) {
         Some(_) => {
             "the joining operator has not used the invitation yet, and no other suggestion needs your approval"
         }
         None => "no suggestion needs your approval",
     };
-    let entry = pending_changes.choose(chosen, |pool, entry| pool.waits_for_me(entry, unix_now()), none)?;
-    let now = unix_now();
-    let me = pending_changes.pool().me();
-    require_open(&entry)?;
-    if entry.has_consent() && entry.approved().contains(&me) {
-        terminal::say(&format!(
-            "You have already approved {}. {}",
-            entry.id,
-            consent::describe_next_steps(&pending_changes, &entry)
-        ))?;
-        Outcome::Unchanged.report(&pending_changes, entry.id);
-        pending_changes.warn_unless_running();
-        return Ok(ExitCode::SUCCESS);
+    let entry = node.changes.choose(chosen, |pool, entry| pool.waits_for_me(entry, unix_now()), none)?;
+    let (id, is_done) = (entry.id, entry.state(unix_now()) == State::Done);
+    if !is_done {
+        require_open(&entry)?;
     }
-    if chosen.yes
-        && let Some(digits) = &chosen.id
-    {
-        consent::warn_if_short(digits);
+
+    let has_approved = entry.has_consent() && entry.approved().contains(&node.me());
+    if has_approved || is_done {
+        let why =
+            if has_approved { "You have already approved" } else { "Your approval is no longer needed for" };
+        terminal::say(&format!("{why} {id}. {}", consent::describe_next_steps(&node.changes, &entry)))?;
+        Outcome::Unchanged.report(&node.changes, id);
+        node.changes.warn_unless_running();
+    } else {
+        if let Some(digits) = digits.filter(|_| chosen.yes) {
+            consent::warn_if_short(&digits);
+        }
+        CheckedSuggestion::of(node, entry)?
+            .approve(ConsentFlags { yes: chosen.yes, number: number.as_deref() })?;
     }
-    pending_changes.require_current_lock_for(entry.content())?;
-    pending_changes
-        .pool()
-        .check_approval(entry.id, now)
-        .with_context(|| format!("cannot approve {}", entry.id))?;
-    let checked = CheckedChange::of(&pending_changes, approver, entry.content())?;
-    checked.approve(
-        &mut pending_changes,
-        (&entry, None),
-        ConsentFlags { yes: chosen.yes, number: number.as_deref() },
-    )?;
+
+    if approver.wait {
+        wait::for_outcome(&approver.node, id)?;
+    }
     Ok(ExitCode::SUCCESS)
 }
 
@@ -74,22 +83,7 @@ pub(in crate::command) fn waiting<'a>(
         .entries()
         .into_iter()
         .filter(|entry| is_meant(entry) && all.pool().waits_for_me(entry, unix_now()));
-    let check = |entry: &Entry| {
-        let pending_changes = PendingChanges::open(&approver.node)?;
-        let id = entry.id;
-        pending_changes.require_current_lock_for(entry.content())?;
-        pending_changes
-            .pool()
-            .check_approval(id, unix_now())
-            .with_context(|| format!("cannot approve {id}"))?;
-        Ok(CheckedSuggestion {
-            checked: CheckedChange::of(&pending_changes, approver, entry.content())?,
-            pending_changes,
-            entry: entry.clone(),
-            new: None,
-        })
-    };
-    entries.map(check).collect()
+    entries.map(|entry| CheckedSuggestion::of(OpenedNode::open(approver)?, entry.clone())).collect()
 }
 
 /// Declines a suggested cluster change, even if this operator has already approved it.

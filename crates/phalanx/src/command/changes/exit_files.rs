@@ -4,7 +4,7 @@
 //! files in the output directory.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use bls::ShareIndex;
@@ -15,18 +15,21 @@ use duty::{Combine, Signed};
 use error_help::Explanation;
 use eth::{SignedVoluntaryExit, Spec};
 use reconfiguration::exit_record::Holder;
-use reconfiguration::{Content, Entry, Exiting, Id};
+use reconfiguration::{Entry, Exiting, Id};
 use signer::KeyTable;
 use staking::chain_view::ChainView;
+use staking::validator_status::Named;
 use store::chain_file::ChainFile;
 use store::clock::unix_now;
 use store::{cluster_files, directory, names};
 
-use super::consent::{self, CheckedChange, CheckedSuggestion, ConsentFlags};
+use super::consent::{self, CheckedSuggestion, ConsentFlags};
+use super::node::OpenedNode;
 use super::outcome::Outcome;
 use super::pending_changes::{POLL_INTERVAL, PendingChanges};
-use super::{exit_directory, screen, suggest};
-use crate::arguments::ExitFiles;
+use super::suggest::{self, Prepared};
+use super::{exit_directory, kinds, screen};
+use crate::arguments::{ExitFiles, SuggestFlags};
 use crate::command::exit;
 use crate::errors::Help;
 use crate::terminal;
@@ -59,7 +62,8 @@ pub(in crate::command) const KEEP_SAFE: &str = "Nothing was broadcast. Anyone wi
 pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
     let directory = arguments.directory.display();
     loop {
-        let Progress { written, next } = collect_or_draft(arguments)?;
+        let Progress { written, next } =
+            collect_or_draft(&arguments.common, &arguments.directory, &arguments.validators)?;
         if written > 0 {
             terminal::say(&format!(
                 "{directory} now contains {}. {KEEP_SAFE}",
@@ -84,13 +88,7 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
                 id
             }
             Next::Approve(proposal) => {
-                let CheckedSuggestion { mut pending_changes, entry, new, checked } = *proposal;
-                checked.approve(
-                    &mut pending_changes,
-                    (&entry, new),
-                    ConsentFlags { yes: arguments.common.yes, number: None },
-                )?;
-                entry.id
+                proposal.approve(ConsentFlags { yes: arguments.common.yes, number: None })?
             }
         };
         if arguments.no_wait {
@@ -131,23 +129,22 @@ fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyh
 /// - `Next::Wait`: the earlier request still lacks signatures.
 /// - `Next::Approve`: some validators still need a file. Holds a new request for them, which this operator has to confirm.
 /// - `Next::Nothing`: there is nothing more to request.
-pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Result<Progress<'_>> {
-    let flags = &arguments.common;
-    let directory = &*arguments.directory;
-    let mut pending_changes = PendingChanges::open(&flags.approver.node)?;
-    let chain = consent::chain(&pending_changes, &flags.approver)?;
-    let named = suggest::keys(&pending_changes, &arguments.validators, Some(&chain))?;
-    let positions = suggest::positions(&pending_changes);
+pub(in crate::command) fn collect_or_draft<'a>(
+    flags: &'a SuggestFlags,
+    directory: &Path,
+    named: &[Named],
+) -> anyhow::Result<Progress<'a>> {
+    let mut node = OpenedNode::open(&flags.approver)?;
+    let (named, positions) = (node.keys(named)?, node.positions());
     let wanted: BTreeSet<GroupKey> =
         if named.is_empty() { positions.keys().copied().collect() } else { named };
-    let mut held = exit_directory::held(directory, &wanted, &chain, &key_table(&pending_changes)?)?;
+    let mut held = exit_directory::held(directory, &wanted, node.chain()?, &key_table(&node.changes)?)?;
 
     let mut written = 0;
-    if let Some(entry) = awaited(&pending_changes) {
-        require_same_request(&pending_changes, &entry, &wanted)?;
-        let Some(exits) = combine(&pending_changes, &entry)? else {
-            let next =
-                Next::Wait { id: entry.id, text: consent::describe_next_steps(&pending_changes, &entry) };
+    if let Some(entry) = awaited(&node.changes) {
+        require_same_request(&node.changes, &entry, &wanted)?;
+        let Some(exits) = combine(&node.changes, &entry)? else {
+            let next = Next::Wait { id: entry.id, text: consent::describe_next_steps(&node.changes, &entry) };
             return Ok(Progress { written, next });
         };
         for (key, exit) in exits {
@@ -156,10 +153,11 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
                 written += 1;
             }
         }
-        finish(&mut pending_changes, &entry)?;
+        finish(&mut node.changes, &entry)?;
     }
 
-    record_held(&pending_changes, &held, &chain);
+    let chain = node.chain()?;
+    record_held(&node.changes, &held, chain);
 
     let unpaid = wanted.iter().filter(|key| !chain.validators.contains_key(key)).count();
     if unpaid > 0 {
@@ -181,15 +179,13 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
     // The others must not sign for a directory that then cannot be written.
     std::fs::remove_file(exit::write_file(directory, ".trial", &())?)
         .context("cannot delete a test file in the output directory")?;
-    let content = Content::ExitFiles {
-        epoch: chain.epoch(),
-        validators,
-        recipient: own_key(&pending_changes)?.recipient(),
+    let draft = kinds::exit_files::draft(&node, validators, own_key(&node.changes)?.recipient())?;
+    let next = match suggest::prepare(node, draft, flags.valid_for)? {
+        Prepared::Approve(proposal) => Next::Approve(proposal),
+        Prepared::Wait { id, text } => Next::Wait { id, text },
+        Prepared::Unchanged(_) => Next::Nothing { held: held.len() },
     };
-    let proposal = suggest::submit(pending_changes, flags, content, |pending_changes, content| {
-        CheckedChange::of_exit_files(pending_changes, &flags.approver, content, chain)
-    })?;
-    Ok(Progress { written, next: Next::Approve(Box::new(proposal)) })
+    Ok(Progress { written, next })
 }
 
 /// Returns this operator's pending request that the cluster pre-sign exits (`phalanx suggest exit-files`). Only a request that was made on

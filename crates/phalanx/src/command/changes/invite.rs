@@ -7,15 +7,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use cluster::{utc_time, words};
 use error_help::Explanation;
-use reconfiguration::Entry;
 use reconfiguration::limits::LIFETIME_S;
+use reconfiguration::{Entry, Id};
 use setup::joining::{BeaconNodes, PendingInvitation};
 use store::clock::unix_now;
 
-use super::consent::{self, CheckedChange, ConsentFlags};
+use super::consent::{self, CheckedSuggestion, ConsentFlags};
+use super::node::OpenedNode;
 use super::outcome::Outcome;
 use super::pending_changes::{POLL_INTERVAL, PendingChanges};
-use super::screen;
+use super::{kinds, screen};
 use crate::arguments::InviteFlags;
 use crate::arguments::values::Operator;
 use crate::terminal;
@@ -24,8 +25,10 @@ use crate::terminal;
 const OPENING: Duration = Duration::from_secs(30);
 
 /// Invites a new operator, either to replace an existing one or as an addition. Rerunning the command resumes a pending invitation.
-pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow::Result<()> {
-    let Invited { mut pending_changes, pending, example } = Invited::open(flags, replaces)?;
+/// Returns the suggestion, once the invitation has been used.
+pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow::Result<Option<Id>> {
+    let Invited { mut node, pending, example } = Invited::open(flags, replaces)?;
+    let pending_changes = &mut node.changes;
     let after = example.new_definition(&pending_changes.lock)?;
     if let Some(line) = &pending.line
         && pending.suggestion.is_none()
@@ -43,27 +46,34 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
                 invitation: line.clone(),
                 expires_s: pending.expires.into(),
             });
-            return terminal::say("Once the new operator has joined, run `phalanx approve`.");
+            terminal::say("Once the new operator has joined, run `phalanx approve`.")?;
+            return Ok(None);
         }
         eprintln!(
             "waiting for the joining operator. If you press Ctrl-C, the invitation stays valid and you can continue later with \
              `phalanx approve`"
         );
     }
-    let entry = joined(&mut pending_changes, &pending, &example)?;
-    let checked = CheckedChange::of(&pending_changes, &flags.common.approver, entry.content())?;
+    let entry = joined(pending_changes, &pending, &example)?;
+    let id = entry.id;
+
     let can_prompt = std::io::stdin().is_terminal() && !flags.no_wait;
-    if can_prompt && pending_changes.pool().waits_for_me(&entry, unix_now()) {
-        return checked.approve(&mut pending_changes, (&entry, None), ConsentFlags::default());
+    let should_approve = can_prompt && pending_changes.pool().waits_for_me(&entry, unix_now());
+    let checked =
+        CheckedSuggestion { review: kinds::review(&node, entry.content())?, node, entry, new: None };
+    if should_approve {
+        return checked.approve(ConsentFlags::default()).map(Some);
     }
-    checked.show(&pending_changes, &entry, false)?;
-    Outcome::Suggested.report(&pending_changes, entry.id);
-    terminal::say(&consent::describe_next_steps(&pending_changes, &entry))
+
+    checked.show(false)?;
+    Outcome::Suggested.report(&checked.node.changes, id);
+    terminal::say(&consent::describe_next_steps(&checked.node.changes, &checked.entry))?;
+    Ok(Some(id))
 }
 
 /// An open invitation to join the cluster. This operator's node is running, and waits for the invited operator to connect.
 pub(in crate::command) struct Invited<'a> {
-    pending_changes: PendingChanges<'a>,
+    node: OpenedNode<'a>,
     pending: PendingInvitation,
     /// A template of the cluster change that will admit the joining operator, with a placeholder for that operator. The real change, which
     /// the node reports later, is checked against this template.
@@ -86,12 +96,13 @@ impl<'a> Invited<'a> {
             "--invitation-validity cannot be longer than {}",
             words::duration(LIFETIME_S)
         );
-        let mut pending_changes = PendingChanges::open(&approver.node)?;
+        let mut node = OpenedNode::open(approver)?;
+        let pending_changes = &node.changes;
         pending_changes.require_current_lock()?;
-        let replaces = pending_changes.numbers(replaces, &flags.common)?.pop();
+        let replaces = pending_changes.numbers(replaces, &approver.running, flags.common.yes)?.pop();
         let mut fresh = PendingInvitation::new(replaces, flags.invitation_validity, flags.common.valid_for);
         let example = fresh.example(&pending_changes.key.public_key());
-        let earlier = waiting(&pending_changes, replaces)?;
+        let earlier = waiting(pending_changes, replaces)?;
         if earlier.is_none() {
             pending_changes
                 .pool()
@@ -109,18 +120,20 @@ impl<'a> Invited<'a> {
                 .help("start the node")
         );
         // The operator learns now if this node cannot take part. The approval checks the real change.
-        CheckedChange::of(&pending_changes, approver, &example)?;
+        kinds::review(&node, &example)?;
+
+        let pending_changes = &mut node.changes;
         if earlier.is_none() {
             fresh.public_ip = pending_changes
                 .runtime
                 .block_on(terminal::waiting_for_chain(BeaconNodes::query(&approver.beacon.endpoints())))?
                 .public_ip;
             let _claim = pending_changes.claim()?;
-            if waiting(&pending_changes, replaces)?.is_none() {
+            if waiting(pending_changes, replaces)?.is_none() {
                 fresh.save(&pending_changes.stored)?;
             }
         }
-        Ok(Invited { pending: opened(&mut pending_changes)?, pending_changes, example })
+        Ok(Invited { pending: opened(pending_changes)?, node, example })
     }
 
     pub(in crate::command) fn line(&self) -> String {
@@ -130,7 +143,7 @@ impl<'a> Invited<'a> {
     /// Waits until the joining operator has used the invitation. Returns the hex-encoded hash of the suggested cluster change that would
     /// admit that operator.
     pub(in crate::command) fn joined(mut self) -> anyhow::Result<String> {
-        Ok(joined(&mut self.pending_changes, &self.pending, &self.example)?.id.hex())
+        Ok(joined(&mut self.node.changes, &self.pending, &self.example)?.id.hex())
     }
 }
 

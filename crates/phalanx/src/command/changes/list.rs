@@ -34,7 +34,8 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
         let mut numbers = numbers(&pending_changes.lock, &entries);
         let listed =
             entries.iter().map(|entry| Listed::of(&pending_changes, entry, numbers.remove(&entry.id)));
-        let all: Vec<Listed> = past.into_iter().map(Listed::past).chain(listed).collect();
+        let all: Vec<Listed> =
+            past.into_iter().map(|record| Listed::past(record.seen_with(lock_hash))).chain(listed).collect();
         crate::json::set_verbatim(serde_json::to_string_pretty(&all)?);
     } else {
         for record in &past[past.len().saturating_sub(SHOWN_PAST)..] {
@@ -61,7 +62,7 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
 /// The node has written the record, and nothing in it is signed.
 fn past_text(ChangeRecord { id, title, author, state, created_s, .. }: &ChangeRecord) -> String {
     let head = terminal::one_line(&format!("{id:.8}  {title}, by {}", OperatorName::at(*author)));
-    format!("{head}\n  {}; suggested at {}", state.name(), utc_time(*created_s))
+    format!("{head}\n  {}; suggested at {}", state.text(), utc_time(*created_s))
 }
 
 /// Computes the verification codes for the suggested cluster changes that are still pending and add an operator. Operators compare such a

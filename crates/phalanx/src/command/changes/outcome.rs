@@ -1,9 +1,11 @@
 //! The JSON of the commands that list, suggest and answer changes.
 
+use std::sync::{Mutex, PoisonError};
+
 use reconfiguration::{Content, Entry, Id};
 use serde::Serialize;
 use store::clock::unix_now;
-use store::past_changes::ChangeRecord;
+use store::past_changes::{self, ChangeRecord};
 
 use super::pending_changes::PendingChanges;
 use super::screen;
@@ -12,7 +14,7 @@ use crate::json;
 #[derive(Serialize)]
 pub(super) struct Listed {
     #[serde(flatten)]
-    record: ChangeRecord,
+    pub(super) record: ChangeRecord,
     waits_for_me: bool,
     /// The verification code, if an operator is joining.
     number: Option<String>,
@@ -22,13 +24,26 @@ pub(super) struct Listed {
 
 impl Listed {
     pub(super) fn of(pending_changes: &PendingChanges<'_>, entry: &Entry, number: Option<String>) -> Listed {
-        let now = unix_now();
+        let (now, lock_hash) = (unix_now(), pending_changes.lock.lock_hash);
         Listed {
-            record: ChangeRecord::of(entry, pending_changes.lock.lock_hash, now),
+            record: ChangeRecord::of(entry, lock_hash, now).seen_with(lock_hash),
             waits_for_me: pending_changes.pool().waits_for_me(entry, now),
             number,
             content: Some(entry.content().clone()),
         }
+    }
+
+    /// Looks among the present and the past changes for one whose ID begins with these digits. Leaves out its verification code.
+    pub(super) fn find(pending_changes: &PendingChanges<'_>, digits: &str) -> Option<Listed> {
+        let entries = pending_changes.pool().entries();
+        if let Some(entry) = entries.into_iter().find(|entry| entry.id.hex().starts_with(digits)) {
+            return Some(Listed::of(pending_changes, entry, None));
+        }
+
+        let lock_hash = pending_changes.lock.lock_hash;
+        let past = past_changes::read(&pending_changes.node.data(), &[], lock_hash).ok()?;
+        let record = past.into_iter().rfind(|record| record.id.starts_with(digits))?;
+        Some(Listed::past(record.seen_with(lock_hash)))
     }
 
     pub(super) fn past(record: ChangeRecord) -> Listed {
@@ -36,7 +51,7 @@ impl Listed {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub(super) enum Outcome {
     Approved,
@@ -49,24 +64,35 @@ pub(super) enum Outcome {
     FilesComplete { new_files: usize },
 }
 
+/// What the command has reported so far.
+static REPORTED: Mutex<Outcome> = Mutex::new(Outcome::Unchanged);
+
+#[derive(Serialize)]
+struct Answered {
+    #[serde(flatten)]
+    outcome: Outcome,
+    #[serde(flatten)]
+    change: Option<Listed>,
+}
+
 impl Outcome {
     /// Makes this the command's result, together with the present state of the change `id`.
     pub(super) fn report(self, pending_changes: &PendingChanges<'_>, id: Id) {
-        #[derive(Serialize)]
-        struct Answered {
-            #[serde(flatten)]
-            outcome: Outcome,
-            #[serde(flatten)]
-            change: Option<Listed>,
-        }
-
         if json::is_wanted() {
             let listed =
                 |entry| Listed::of(pending_changes, entry, screen::number(&pending_changes.lock, entry));
-            json::set_result(Answered {
-                outcome: self,
-                change: pending_changes.pool().entry(id).map(listed),
-            });
+            self.report_with(pending_changes.pool().entry(id).map(listed));
         }
     }
+
+    pub(super) fn report_with(self, change: Option<Listed>) {
+        *REPORTED.lock().unwrap_or_else(PoisonError::into_inner) = self.clone();
+        json::set_result(Answered { outcome: self, change });
+    }
+}
+
+/// Replaces the change in the command's result, and keeps the outcome.
+pub(super) fn update(change: Listed) {
+    let outcome = REPORTED.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    outcome.report_with(Some(change));
 }

@@ -17,9 +17,10 @@ use store::ledger_control::LedgerControl;
 use tokio::runtime::Runtime;
 
 use crate::arguments::values::Operator;
-use crate::arguments::{Chosen, NodeFiles, RunningNode, SuggestFlags};
+use crate::arguments::{Chosen, NodeFiles, RunningNode};
 use crate::command::fee_recipient::registrations_in_effect;
 use crate::environment::runtime;
+use crate::errors::Busy;
 use crate::terminal;
 
 /// How long a command such as `phalanx approve` waits for another operator's suggested cluster change to reach this node.
@@ -124,14 +125,15 @@ impl<'a> PendingChanges<'a> {
     pub(super) fn numbers<'b>(
         &self,
         named: impl IntoIterator<Item = &'b Operator>,
-        flags: &SuggestFlags,
+        running: &RunningNode,
+        is_unattended: bool,
     ) -> anyhow::Result<Vec<u8>> {
         let by_keys = net::peers::names(&self.lock.operators()?, &[]);
         let number = |operator: &Operator| match operator {
             Operator::Number(number) => Ok(*number),
             // A node can claim another's nickname, which only a person reviewing the screen would spot.
-            Operator::Name(name) if flags.yes => number_of(name, &by_keys, &Roster::default()),
-            Operator::Name(name) => number_of(name, &by_keys, self.roster(&flags.approver.running)),
+            Operator::Name(name) if is_unattended => number_of(name, &by_keys, &Roster::default()),
+            Operator::Name(name) => number_of(name, &by_keys, self.roster(running)),
         };
         let mut numbers = Vec::new();
         for operator in named {
@@ -166,10 +168,10 @@ impl<'a> PendingChanges<'a> {
         let is_made =
             |entry: &&Entry| entry.content().changes_lock() && entry.state(unix_now()) == State::Done;
         let Some(made) = self.pool().entries().into_iter().find(is_made) else { return Ok(()) };
-        bail!(
+        bail!(Busy(
             Explanation::new(format!("suggestion {} produced a new cluster lock, which cancels all other suggestions", made.id))
                 .help("Suggest the change once the nodes are running the new cluster lock. `phalanx status` shows when that will be")
-        )
+        ))
     }
 
     /// Fails if it is too late to suggest or approve the cluster change `content`, because the node's cluster lock is about to be replaced.

@@ -7,7 +7,7 @@ use cluster::{Lock, Roster, utc_time};
 use qbft::PeerIndex;
 use reconfiguration::{Content, Entry, Kind, State, SuggestionPool};
 use setup::joining::fingerprint;
-pub(in crate::command) use setup::suggestion::{lost_margin, names, operators, signers, whole_keys};
+pub(in crate::command) use setup::suggestion::{names, operators, whole_keys};
 use store::clock::unix_now;
 
 use crate::terminal;
@@ -70,7 +70,11 @@ pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry], roster: &Roster) 
             state.push_str(&format!("; waiting for {}; expires in {left}", names(&entry.missing(), roster)));
         }
         if entry.state(now) == State::Done && entry.content().changes_lock() {
-            state.push_str("; `phalanx status` shows when this node will switch to the new cluster lock");
+            state = match entry.last_epoch() {
+                Some(last) => format!("approved, takes effect in epoch {}", last.0.saturating_add(1)),
+                None => "approved; `phalanx status` shows when this node will switch to the new cluster lock"
+                    .to_owned(),
+            };
         }
         if pool.is_in_ceremony_of(entry) && !is_open(entry) && entry.state(now) != State::Done {
             state.push_str(

@@ -1,37 +1,32 @@
 //! Checks the keystores and the signing history before existing keys are split. After the split, the operator deletes the original keys. So
 //! this module warns about every key that is doubtful or will not be split.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fs;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use cluster::NewCluster;
 use custody::{Keystore, LoadedKeystore, Passphrase};
-use error_help::Explanation;
+use error_help::{Explain, Explanation};
 use eth::PublicKeyBytes;
 use slashing::Interchange;
 use store::clock::EpochClock;
 use store::{cluster_files, names};
 
+use super::nearby_keys::{self, entries_below};
 use crate::command::histories;
 use crate::errors::Help;
 use crate::terminal;
 
 /// The instructions that are printed after existing validator keys have been split into key shares for a new cluster.
 pub(super) const AFTERWARDS: &str = "Splitting a key does not change the validator's withdrawal address. The on-chain address applies, whatever the cluster lock \
-     says.\nNever run the original keys anywhere again. Once `phalanx validators` shows the validators on chain, delete the keystores \
-     listed after \"from\" above and all copies, except for a backup that no validator client can load. Keep any keystores that were \
-     skipped.\nWait until the keys have been offline for two epochs before you start this cluster. If you start over, delete this \
+     says.\nNever run the original keys anywhere again. Keep them until the cluster attests and every operator has a backup. Then delete the \
+     keystores listed after \"from\" above and all copies, except for a backup that no validator client can load. Keep any keystores that were \
+     skipped.\nThe nodes start signing once the keys have been offline for two epochs. If you start over, delete this \
      cluster's directory first: running one key in two clusters gets it slashed.";
 
 /// Only files up to this size are examined as possible keystores. A real keystore has about a thousand bytes.
 const MAX_KEYSTORE_BYTES: usize = 64 << 10;
-
-/// The maximum depth of the search below the keystore directory.
-const MAX_DEPTH: usize = 6;
-/// The maximum number of files and directories to visit while searching for keystores.
-const MAX_ENTRIES: usize = 100_000;
 
 /// The age in epochs (one day) above which an exported slashing protection history causes a warning. The validator client might have kept
 /// signing after the export.
@@ -48,11 +43,6 @@ fn not_split_warning(keystore: &Path) -> String {
 
 fn duplicate_key_warning(keystore: &Path) -> String {
     format!("skipped {}: the same key is being split from another file", keystore.display())
-}
-
-/// Returns the warning that a directory was not searched completely. Keystores in it may have been missed, and those will not be split.
-fn incomplete_search_warning(directory: &Path) -> String {
-    format!("could not search all of {} for skipped keystores: check it manually", directory.display())
 }
 
 /// Fails if the operator has neither named history files nor confirmed that the keys have never signed.
@@ -89,10 +79,17 @@ pub(in crate::command) fn load(
     passphrase: Option<&Passphrase>,
     is_never_signed: bool,
 ) -> anyhow::Result<Vec<LoadedKeystore>> {
-    let keys = custody::load_directory_with(directory, passphrase)?;
-    if keys.is_empty() {
-        bail!("no keystores (keystore-*.json) found in {}", directory.display());
-    }
+    let keys = match custody::load_directory_with(directory, passphrase) {
+        Ok(keys) if !keys.is_empty() => keys,
+        Err(error) if custody::has_keystores(directory) => return Err(error.into()),
+        failed => {
+            let none = || {
+                Explanation::new(format!("no keystores (keystore-*.json) found in {}", directory.display()))
+            };
+            let why = failed.map_or_else(|error| error.explain(), |_| none());
+            bail!(nearby_keys::hints(directory).into_iter().fold(why, Explanation::help));
+        }
+    };
 
     terminal::warn(examine_directory(directory, &keys, is_never_signed)?);
     Ok(keys)
@@ -243,31 +240,4 @@ fn read_or_empty(path: &Path) -> Vec<u8> {
 /// Whether the text contains a keystore's `crypto` field. An unparsable file with this field may be a damaged keystore.
 fn has_crypto_field(json: &[u8]) -> bool {
     json.windows(8).any(|part| part == b"\"crypto\"")
-}
-
-/// Lists the files and directories below `root`, without following links. Also returns a warning for each directory that could not be
-/// searched completely.
-fn entries_below(root: &Path) -> (Vec<PathBuf>, Vec<String>) {
-    let mut found = Vec::new();
-    let mut warnings = Vec::new();
-    let mut queue = VecDeque::from([(root.to_owned(), 0)]);
-    while found.len() < MAX_ENTRIES
-        && let Some((directory, depth)) = queue.pop_front()
-    {
-        let listing = if depth < MAX_DEPTH { fs::read_dir(&directory).ok() } else { None };
-        let is_skipped = listing.is_none();
-        if let Some(entries) = listing {
-            for entry in entries.flatten().take(MAX_ENTRIES - found.len()) {
-                if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                    queue.push_back((entry.path(), depth + 1));
-                }
-                found.push(entry.path());
-            }
-        }
-        if is_skipped || found.len() == MAX_ENTRIES {
-            warnings.push(incomplete_search_warning(&directory));
-        }
-    }
-    found.sort();
-    (found, warnings)
 }

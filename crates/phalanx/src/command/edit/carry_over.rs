@@ -1,66 +1,107 @@
-//! Copies the files that must survive a cluster change from the old data directory into the new one.
+//! Brings the files that outlive a lock from the old data directory into the new one, as `store::names::TABLE` says.
 
-use cluster::Lock;
-use store::chain_file::ChainFile;
+use std::fs;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::Path;
+
+use anyhow::bail;
+use store::clock::unix_now;
 use store::exits::{self, ExitStore};
-use store::{DataDirectory, directory, exit_record, names};
+use store::row::Edit;
+use store::{DataDirectory, directory, names};
+use zeroize::Zeroizing;
 
-/// Copies the files that are still needed after `phalanx edit` from the old data directory to the new one. The cluster change is already
-/// complete, so a failure only prints a warning with what to copy by hand.
-pub(super) fn copy_files(lock: &Lock, old: &DataDirectory, new: &DataDirectory) {
-    if let Err(error) = exits::copy_to_changed_cluster(old, new) {
-        eprintln!(
-            "warning: failed to copy the exits. Repeat any `phalanx exit drop` in the new directory, and copy {} there manually: {error}",
-            names::COMPLETE_EXITS
-        );
-    }
-    if !ExitStore::complete(new).by_validator().is_empty() {
-        eprintln!(
-            "warning: the new node will broadcast the exits in {}. To drop one, run `phalanx exit drop` in both directories",
-            new.path(names::COMPLETE_EXITS).display()
-        );
-    }
-    let results = [
-        (names::CHAIN, copy_chain(lock, old, new)),
-        (names::EXIT_RECORD, copy_exit_record(old, new)),
-        (names::BUILDERS, copy_builders(old, new)),
-    ];
-    for (name, result) in results {
+/// The cluster change is already complete, so a failure only prints what to copy by hand.
+pub(super) fn copy_files(old: &DataDirectory, new: &DataDirectory) {
+    for row in names::TABLE {
+        let result = match row.edit {
+            Edit::Left | Edit::ByCeremony => continue,
+            Edit::Taken => copy(&old.path(row.name), &new.path(row.name)),
+            Edit::Converted => convert(row.name, old, new),
+        };
         if let Err(error) = result {
+            let (name, error) = (row.name, crate::errors::in_full(&error));
             eprintln!(
                 "warning: failed to copy {name} to the new directory; copy it manually from the slashing protection database's \
                  directory: {error}"
             );
         }
     }
+
+    if !ExitStore::complete(new).by_validator().is_empty() {
+        eprintln!(
+            "warning: the new node will broadcast the exits in {}. To drop one, run `phalanx exit drop` in both directories",
+            new.path(names::COMPLETE_EXITS).display()
+        );
+    }
 }
 
-/// Copies the stored chain constants. Without them, the new node would fetch them from a beacon node again.
-fn copy_chain(lock: &Lock, old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
-    let old_file = ChainFile::of(old);
-    if !old_file.path().exists() {
+/// Copies a file or a directory, and overwrites nothing: the command may be repeated after the new node has started.
+fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
+    if from.is_dir() {
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(to)?;
+        for entry in fs::read_dir(from)? {
+            let name = entry?.file_name();
+            copy(&from.join(&name), &to.join(&name))?;
+        }
+    } else if from.try_exists()? && !to.exists() {
+        let mode = from.metadata()?.permissions().mode() & 0o777;
+        directory::replace_file(to, &Zeroizing::new(fs::read(from)?), mode)?;
+    }
+    Ok(())
+}
+
+fn convert(name: &str, old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
+    match name {
+        names::COMPLETE_EXITS => exits::copy_to_changed_cluster(old, new).map_err(|error| {
+            anyhow::anyhow!("{error}. Also repeat any `phalanx exit drop` in the new directory")
+        }),
+        names::EARNINGS => copy_earnings(&old.path(name), &new.path(name)),
+        _ => bail!("this release cannot convert it"),
+    }
+}
+
+/// The old node may be writing to its database.
+fn copy_earnings(from: &Path, to: &Path) -> anyhow::Result<()> {
+    if !from.try_exists()? || to.exists() {
         return Ok(());
     }
-    if let Some(known) = old_file.known(lock.definition.fork_version)? {
-        ChainFile::of(new).write(&known)?;
-    }
+
+    let mut export = Vec::new();
+    earnings::Reader::open(from, unix_now())?.export(&mut export)?;
+    earnings::restore_history(to, &export)?;
     Ok(())
 }
 
-/// Copies the record of who has been given signatures of voluntary exits from the `old` data directory to the `new` one. The signatures
-/// stay valid after the key shares are replaced, so their holders may still be able to exit the validators.
-fn copy_exit_record(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
-    let record = exit_record::read(old)?;
-    Ok(exit_record::add(new, &record)?)
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Copies the cluster's builder list to the new data directory. A node can normally get a missing list from its peers, but after `phalanx
-/// edit` they all start from new directories too.
-fn copy_builders(old: &DataDirectory, new: &DataDirectory) -> anyhow::Result<()> {
-    let from = old.path(names::BUILDERS);
-    let to = new.path(names::BUILDERS);
-    if from.exists() && !to.exists() {
-        directory::replace_file(&to, &std::fs::read(from)?, 0o644)?;
+    #[test]
+    fn removed_key_shares_are_copied_and_the_ledger_is_not() {
+        let [old, new] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let keystore = "removed-validators/0a0b0c0d/validator_keys/keystore-0.json";
+        fs::create_dir_all(old.path().join(keystore).with_file_name("")).expect("made");
+        for name in [keystore, names::PAST_CHANGES, names::BUILDERS, names::LEDGER] {
+            fs::write(old.path().join(name), "old").expect("written");
+        }
+        fs::write(new.path().join(names::BUILDERS), "new").expect("written");
+
+        copy_files(&DataDirectory::at(old.path()), &DataDirectory::at(new.path()));
+
+        let read = |name| fs::read_to_string(new.path().join(name)).unwrap_or_default();
+        assert_eq!(
+            [keystore, names::PAST_CHANGES, names::BUILDERS, names::LEDGER].map(read),
+            ["old", "old", "new", ""]
+        );
     }
-    Ok(())
+
+    #[test]
+    fn every_converted_file_has_its_code() {
+        let place = tempfile::tempdir().expect("a directory");
+        let data = DataDirectory::at(place.path());
+        for row in names::TABLE.iter().filter(|row| row.edit == Edit::Converted) {
+            convert(row.name, &data, &data).expect(row.name);
+        }
+    }
 }

@@ -17,161 +17,140 @@ use super::operators::require_unambiguous;
 use super::outcome::{Answer, InCluster, Outcome};
 use super::{imports, newcomers, rows, screen};
 use crate::arguments::values::Operator;
-use crate::arguments::{Command, FleetChoice, FleetSuggest, Suggest, SuggestFlags};
+use crate::arguments::{
+    Command, FleetChoice, FleetConsent, FleetSuggest, InviteFlags, Suggest, SuggestFlags,
+};
 use crate::command::changes::exit_files::{self, Next, Progress};
-use crate::command::changes::{self, Addresses, CheckedSuggestion, Draft, Invited, Summary, fee_table};
+use crate::command::changes::kinds::new_validators::Addresses;
+use crate::command::changes::kinds::{builders, exit, fees, import, new_validators, removal, resharing};
+use crate::command::changes::{
+    self, CheckedSuggestion, Draft, Invited, OpenedNode, Prepared, Summary, fee_table,
+};
 use crate::fleet::Fleet;
 use crate::settings::Settings;
 use crate::terminal;
 
-/// A cluster's name, and the parsed `phalanx` command for this operator's node in that cluster. It is parsed as if `--data-dir` named that
-/// node's directory, so it includes the settings from that node's config files.
-type Resolved = (String, anyhow::Result<Command>);
+/// A cluster's name, and the settings of this operator's node in it.
+type Resolved = (String, anyhow::Result<InviteFlags>);
 
 pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
-    // The named validators that no cluster has been seen to have.
-    let mut unfound = BTreeSet::new();
-    let mut fee_rows = None;
-    let mut import = None;
-    let (mut words, consent) = match arguments {
+    match arguments {
         FleetSuggest::FeeRecipient { address, gas_limit, table, consent } => {
-            fee_rows = fee_table::read(table)?;
-            for row in fee_rows.iter().flatten() {
-                let Named::Key(key) = row.validator else {
-                    bail!(
-                        Explanation::new(format!(
-                            "line {} has a validator index, but a fleet needs public keys",
-                            row.line
-                        ))
-                        .help("`phalanx validators` shows both")
-                    )
-                };
-                unfound.insert(key);
-            }
+            let gas_limit = gas_limit.map(|gas| gas.0);
+            let Some(rows) = fee_table::read(table)? else {
+                return suggest_in_all(consent, |node| fees::draft(node, &[], *address, gas_limit));
+            };
 
-            let values = address
-                .map(cluster::shown_address)
-                .into_iter()
-                .chain(gas_limit.map(|gas| format!("--gas-limit={gas}")));
-            (["fee-recipient".to_owned()].into_iter().chain(values).collect(), consent)
+            let keys = rows.iter().map(public_key_in).collect::<anyhow::Result<_>>()?;
+            suggest_for(consent, keys, |node, own| {
+                let is_own =
+                    |row: &fee_table::Row| matches!(row.validator, Named::Key(key) if own.contains(&key));
+                fees::draft_table(node, &Vec::from_iter(rows.iter().copied().filter(is_own)), gas_limit)
+            })
         }
         FleetSuggest::Builders { list, consent } => {
-            let mut words = vec!["builders".to_owned()];
-            words.extend(list.all().map(|builder| builder.to_argument()));
-            if list.none {
-                words.push("--none".to_owned());
-            }
-            (words, consent)
+            suggest_in_all(consent, |node| Ok(builders::draft(node, list)))
+        }
+        FleetSuggest::Exit { validators, consent, .. } => suggest_for_named(consent, validators, exit::draft),
+        FleetSuggest::RemoveValidators { validators, consent, .. } => {
+            suggest_for_named(consent, validators, removal::draft)
         }
         FleetSuggest::ExitFiles { directory, consent } => {
-            let directory = std::path::absolute(directory)?.into_os_string().into_string();
-            (
-                vec![
-                    "exit-files".to_owned(),
-                    directory.ok().context("the directory path must be valid UTF-8")?,
-                ],
-                consent,
-            )
+            let (clusters, mut earlier) = (resolve(&consent.choice)?, EarlierWork::default());
+            let examined = examine(&clusters, |name, flags| {
+                Ok(earlier.note_exit_files(name, exit_files::collect_or_draft(flags, directory, &[])?))
+            });
+            finish(consent, earlier, examined)
         }
-        FleetSuggest::RemoveValidators { validators, consent, .. } => {
-            unfound.extend(validators.iter().copied().map(GroupKey));
-            (vec!["remove-validators".to_owned(), flag_for(validators, "--withdrawn")], consent)
-        }
-        FleetSuggest::Exit { validators, consent, .. } => {
-            unfound.extend(validators.iter().copied().map(GroupKey));
-            (vec!["exit".to_owned(), flag_for(validators, "--all")], consent)
-        }
-        FleetSuggest::Validators {
-            count: Some(count),
-            withdrawal_address,
-            fee_recipient_address,
-            consent,
-            ..
-        } => {
-            let mut words = vec!["validators".to_owned(), count.to_string()];
-            for (flag, address) in
-                [("withdrawal", withdrawal_address), ("fee-recipient", fee_recipient_address)]
-            {
-                words.extend(
-                    address.map(|address| format!("--{flag}-address={}", cluster::shown_address(address))),
-                );
-            }
-            (words, consent)
-        }
-        FleetSuggest::Validators {
-            count: None,
-            withdrawal_address,
-            fee_recipient_address,
-            existing,
-            consent,
-        } => {
+        FleetSuggest::Validators { count, withdrawal_address, fee_recipient_address, existing, consent } => {
             let addresses =
                 Addresses { withdrawal: *withdrawal_address, fee_recipient: *fee_recipient_address };
+            if let Some(count) = *count {
+                return suggest_in_all(consent, |node| new_validators::draft(node, count, addresses));
+            }
 
-            // These words only resolve the nodes' settings. The keys replace the count below.
-            let words = ["suggest", "validators", "1"].map(str::to_owned);
             let fleet = FleetChoice { fleet_dir: consent.choice.fleet_dir.clone(), clusters: Vec::new() };
-            import =
-                Some((imports::open_keys(existing, &consent.choice, resolve(&fleet, &words)?)?, addresses));
-            (words[1..].to_vec(), consent)
+            let mut keys = Some(imports::open_keys(existing, &consent.choice, resolve(&fleet)?)?);
+            suggest_in_all(consent, |node| {
+                import::draft(node, keys.take().context("a key can only run in one cluster")?, addresses)
+            })
         }
-        FleetSuggest::NewShares(consent) => (vec!["new-shares".to_owned()], consent),
+        FleetSuggest::NewShares(consent) => suggest_in_all(consent, |_| Ok(resharing::draft())),
         FleetSuggest::ReplaceOperator { leaving, invitations, no_wait, choice, .. } => {
-            return invite(choice, leaving, invitations, *no_wait);
+            invite(choice, leaving, invitations, *no_wait)
         }
         FleetSuggest::RemoveOperator { leaving, consent } => {
             require_unambiguous(leaving, &consent.choice)?;
-            (vec!["remove-operator".to_owned(), word_for(leaving)], consent)
+            let leaving = std::slice::from_ref(leaving);
+            suggest_in_all(consent, |node| resharing::draft_without(node, leaving, &[], consent.yes))
         }
-    };
-    words.insert(0, "suggest".to_owned());
-    if consent.yes {
-        words.push("--yes".to_owned());
     }
-    let mut earlier = EarlierWork::default();
-    let clusters = resolve(&consent.choice, &words)?;
-    let (drafts, mut outcome) = examine(&clusters, |name, command| {
-        let Command::Suggest(suggest) = command else { bail!("expected a `suggest` command") };
-        match &**suggest {
-            Suggest::ExitFiles(arguments) => {
-                Ok(earlier.note_exit_files(name, exit_files::collect_or_draft(arguments)?))
-            }
-            Suggest::RemoveValidators { validators, common, withdrawn: false }
-            | Suggest::Exit { validators, common, all: false } => {
-                let own = own_validators(common, &mut unfound)?;
-                let named: Vec<Named> = validators.iter().copied().filter(|named| own(named)).collect();
-                if named.is_empty() {
-                    return Ok(Vec::new());
-                }
-                let draft = if let Suggest::Exit { .. } = **suggest {
-                    changes::draft_exits
-                } else {
-                    changes::draft_removal
-                };
-                Ok(earlier.note_draft(name, draft(common, &named)?))
-            }
-            Suggest::FeeRecipient { gas_limit, common, .. } if let Some(rows) = &fee_rows => {
-                let own = own_validators(common, &mut unfound)?;
-                let rows: Vec<_> = rows.iter().copied().filter(|row| own(&row.validator)).collect();
-                if rows.is_empty() {
-                    return Ok(Vec::new());
-                }
-                Ok(earlier
-                    .note_draft(name, changes::draft_fee_table(common, &rows, gas_limit.map(|gas| gas.0))?))
-            }
-            Suggest::Validators { common, .. }
-                if matches!(arguments, FleetSuggest::Validators { count: None, .. }) =>
-            {
-                let (keys, addresses) = import.take().context("a key can only run in one cluster")?;
-                Ok(earlier.note_draft(name, changes::draft_import(common, keys, addresses)?))
-            }
-            suggest => Ok(earlier.note_draft(name, changes::draft(suggest)?)),
+}
+
+fn public_key_in(row: &fee_table::Row) -> anyhow::Result<GroupKey> {
+    match row.validator {
+        Named::Key(key) => Ok(key),
+        Named::Index(_) => bail!(
+            Explanation::new(format!(
+                "line {} has a validator index, but a fleet needs public keys",
+                row.line
+            ))
+            .help("`phalanx validators` shows both")
+        ),
+    }
+}
+
+fn suggest_in_all(
+    consent: &FleetConsent,
+    mut draft: impl FnMut(&OpenedNode<'_>) -> anyhow::Result<Draft>,
+) -> anyhow::Result<ExitCode> {
+    suggest_for(consent, BTreeSet::new(), |node, _| draft(node))
+}
+
+/// Without `validators`, the kind of change chooses them in each cluster.
+fn suggest_for_named(
+    consent: &FleetConsent,
+    validators: &[eth::PublicKeyBytes],
+    draft: fn(&OpenedNode<'_>, &[Named]) -> anyhow::Result<Draft>,
+) -> anyhow::Result<ExitCode> {
+    let keys = validators.iter().copied().map(GroupKey).collect();
+    suggest_for(consent, keys, |node, own| draft(node, &Vec::from_iter(own.iter().copied().map(Named::Key))))
+}
+
+/// Suggests a change in each cluster that has one of the `named` validators, or in all if none is named. `draft` gets the cluster's own.
+fn suggest_for(
+    consent: &FleetConsent,
+    named: BTreeSet<GroupKey>,
+    mut draft: impl FnMut(&OpenedNode<'_>, &BTreeSet<GroupKey>) -> anyhow::Result<Draft>,
+) -> anyhow::Result<ExitCode> {
+    let (clusters, mut earlier) = (resolve(&consent.choice)?, EarlierWork::default());
+    let mut unfound = named.clone();
+
+    let examined = examine(&clusters, |name, flags| {
+        let lock = flags.approver.node.lock()?;
+        let mut own = BTreeSet::from_iter(lock.validators.iter().map(|validator| validator.group_key));
+        own.retain(|key| named.contains(key));
+        unfound.retain(|key| !own.contains(key));
+        if own.is_empty() && !named.is_empty() {
+            return Ok(Vec::new());
         }
+
+        let node = OpenedNode::open(&flags.approver)?;
+        let draft = draft(&node, &own)?;
+        Ok(earlier.note_draft(name, changes::prepare(node, draft, flags.valid_for)?))
     });
+
     if let Some(key) = unfound.first() {
         bail!("nothing was changed: {key} is not a validator in any of these clusters");
     }
+    finish(consent, earlier, examined)
+}
 
+fn finish(
+    consent: &FleetConsent,
+    mut earlier: EarlierWork<'_>,
+    (drafts, mut outcome): (Vec<Examined<'_>>, Outcome),
+) -> anyhow::Result<ExitCode> {
     let has_reported = earlier.print()?;
     outcome.clusters.append(&mut earlier.clusters);
     if !has_reported || !drafts.is_empty() {
@@ -186,23 +165,6 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
         ))?;
     }
     Ok(outcome.finish())
-}
-
-fn flag_for(validators: &[eth::PublicKeyBytes], without_any: &str) -> String {
-    let keys: Vec<String> = validators.iter().map(ToString::to_string).collect();
-    if keys.is_empty() { without_any.to_owned() } else { format!("--validators={}", keys.join(",")) }
-}
-
-/// Returns a test for whether a public key belongs to this node's cluster, and takes that cluster's validators out of `unfound`.
-fn own_validators(
-    flags: &SuggestFlags,
-    unfound: &mut BTreeSet<GroupKey>,
-) -> anyhow::Result<impl Fn(&Named) -> bool + use<>> {
-    let lock = flags.approver.node.lock()?;
-    let own: BTreeSet<GroupKey> = lock.validators.iter().map(|validator| validator.group_key).collect();
-
-    unfound.retain(|key| !own.contains(key));
-    Ok(move |named: &Named| matches!(named, Named::Key(key) if own.contains(key)))
 }
 
 /// The progress of a change that `phalanx fleet suggest` requests in several clusters, including the work of earlier runs of the same
@@ -229,17 +191,15 @@ impl<'a> EarlierWork<'a> {
     /// - If the change needs this operator's approval, returns the suggestion to approve, as a list of one.
     /// - If the change has already been suggested and is waiting, adds the cluster to `self.suggested`.
     /// - If the change is done or would make no difference, adds the cluster to `self.changed`.
-    fn note_draft(&mut self, name: &'a str, draft: Draft<'a>) -> Vec<CheckedSuggestion<'a>> {
+    fn note_draft(&mut self, name: &'a str, draft: Prepared<'a>) -> Vec<CheckedSuggestion<'a>> {
         match draft {
-            Draft::Approve(suggestion) if !changes::keeps_the_builders(&suggestion) => {
-                return vec![*suggestion];
-            }
-            Draft::Wait { id, .. } => {
+            Prepared::Approve(suggestion) => return vec![*suggestion],
+            Prepared::Wait { id, .. } => {
                 self.suggested.push(name);
                 self.waiting_ids.push(id);
                 self.clusters.push(InCluster::new(name, Answer::Unchanged { id: id.hex() }));
             }
-            Draft::Approve(_) | Draft::Needless(_) => {
+            Prepared::Unchanged(_) => {
                 self.changed.push(name);
                 self.clusters.push(InCluster::new(name, Answer::AlreadyDone));
             }
@@ -309,31 +269,18 @@ impl<'a> EarlierWork<'a> {
     }
 }
 
-fn word_for(operator: &Operator) -> String {
-    match operator {
-        Operator::Number(number) => number.to_string(),
-        Operator::Name(name) => name.clone(),
-    }
-}
-
 /// Replaces the operator `leaving` in each cluster that `choice` selects. Writes one invitation per cluster to `file`, for the user to send
 /// to the new operator. Then waits for that operator to use the invitations, and asks the user to approve the replacements. With `no_wait`,
 /// or if prompting is not possible, it returns after writing the file.
 fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) -> anyhow::Result<ExitCode> {
     newcomers::require_replaceable(file)?;
     require_unambiguous(leaving, choice)?;
-    let clusters =
-        resolve(choice, &["suggest".to_owned(), "replace-operator".to_owned(), word_for(leaving)])?;
+    let clusters = resolve(choice)?;
     let mut outcome = Outcome::default();
     let mut invited = Vec::new();
-    for (at, (name, command)) in clusters.iter().enumerate() {
-        let opened = match command {
-            Ok(Command::Suggest(suggest))
-                if let Suggest::ReplaceOperator { leaving, invite } = &**suggest =>
-            {
-                Invited::open(invite, Some(leaving))
-            }
-            Ok(_) => bail!("expected a `suggest replace-operator` command"),
+    for (at, (name, settings)) in clusters.iter().enumerate() {
+        let opened = match settings {
+            Ok(flags) => Invited::open(flags, Some(leaving)),
             Err(error) => Err(anyhow::Error::msg(crate::errors::in_full(error))),
         };
         invited.extend(
@@ -389,11 +336,8 @@ pub(super) fn approve(
         prefixes.iter().any(|prefix| hash.starts_with(prefix))
             || (prefixes.is_empty() && (number.is_none() || has_newcomer))
     };
-    let clusters = resolve(choice, &["approve".to_owned()])?;
-    let (waiting, outcome) = examine(&clusters, |_, command| match command {
-        Command::Approve(approve) => changes::waiting(&approve.approver, &mut is_meant),
-        _ => bail!("expected an `approve` command"),
-    });
+    let clusters = resolve(choice)?;
+    let (waiting, outcome) = examine(&clusters, |_, flags| changes::waiting(&flags.approver, &mut is_meant));
     let code = decide(waiting, outcome, (yes, number))?.finish();
     ensure!(
         unknown.is_empty(),
@@ -403,17 +347,22 @@ pub(super) fn approve(
     Ok(code)
 }
 
-fn resolve(choice: &FleetChoice, words: &[String]) -> anyhow::Result<Vec<Resolved>> {
+/// Reads each node's settings, as if `--data-dir` named its directory. Every suggestion has the flags of an invitation, or fewer.
+fn resolve(choice: &FleetChoice) -> anyhow::Result<Vec<Resolved>> {
     let fleet = Fleet::open(&choice.fleet_dir)?;
     let rejections = rows::rejections(&fleet.members(&[])?);
     let resolve = |name: &str, directory: &std::path::Path| {
         if let Some(rejection) = rejections.get(name) {
             bail!("{}", rejection.why);
         }
-        let words = ["phalanx"].into_iter().chain(words.iter().map(String::as_str)).map(OsString::from);
-        Ok(Settings::new()
-            .resolve(words.chain(["--data-dir".into(), std::path::absolute(directory)?.into()]).collect())?
-            .command)
+        let words = ["phalanx", "suggest", "add-operator", "--data-dir"].map(OsString::from);
+        let words = words.into_iter().chain([std::path::absolute(directory)?.into()]).collect();
+
+        let Command::Suggest(suggest) = Settings::new().resolve(words)?.command else {
+            bail!("expected a suggestion")
+        };
+        let Suggest::AddOperator(flags) = *suggest else { bail!("expected an invitation") };
+        Ok(flags)
     };
     Ok(fleet
         .members(&choice.clusters)?
@@ -434,11 +383,12 @@ struct Examined<'a> {
 /// that fails, or has more than one such change, is reported and does not stop the others.
 fn examine<'a>(
     clusters: &'a [Resolved],
-    mut find: impl FnMut(&'a str, &'a Command) -> anyhow::Result<Vec<CheckedSuggestion<'a>>>,
+    mut find: impl FnMut(&'a str, &'a SuggestFlags) -> anyhow::Result<Vec<CheckedSuggestion<'a>>>,
 ) -> (Vec<Examined<'a>>, Outcome) {
-    let mut examine_one = |(cluster, command): &'a Resolved| -> anyhow::Result<Option<Examined<'a>>> {
-        let command = command.as_ref().map_err(|error| anyhow::Error::msg(crate::errors::in_full(error)))?;
-        let mut found = find(cluster, command)?;
+    let mut examine_one = |(cluster, settings): &'a Resolved| -> anyhow::Result<Option<Examined<'a>>> {
+        let settings =
+            settings.as_ref().map_err(|error| anyhow::Error::msg(crate::errors::in_full(error)))?;
+        let mut found = find(cluster, &settings.common)?;
         // The screen groups consequences by cluster, so it could not distinguish two suggestions in one cluster.
         ensure!(
             found.len() <= 1,
@@ -447,7 +397,7 @@ fn examine<'a>(
             )
         );
         let Some(proposal) = found.pop() else { return Ok(None) };
-        Ok(Some(Examined { cluster, summary: proposal.summary()?, proposal }))
+        Ok(Some(Examined { cluster, summary: proposal.summary(), proposal }))
     };
     let mut outcome = Outcome::default();
     let mut all = Vec::new();

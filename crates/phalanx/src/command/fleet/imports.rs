@@ -6,16 +6,17 @@ use anyhow::{Context, bail, ensure};
 use cluster::GroupKey;
 use error_help::Explanation;
 
-use crate::arguments::{Command, ExistingKeys, FleetChoice, Suggest};
-use crate::command::changes::{self, OpenedKeys};
+use crate::arguments::{ExistingKeys, FleetChoice, InviteFlags};
+use crate::command::changes::OpenedNode;
+use crate::command::changes::kinds::import::{OpenedKeys, present_and_expected};
 
 /// Opens the keystores. Fails unless `choice` selects one cluster, and no other cluster of the fleet has or expects one of the keys.
 ///
-/// `all` has a parsed `suggest validators` for every cluster, which locates its node's files.
+/// `all` has the settings of every cluster's node.
 pub(super) fn open_keys(
     existing: &ExistingKeys,
     choice: &FleetChoice,
-    all: Vec<(String, anyhow::Result<Command>)>,
+    all: Vec<(String, anyhow::Result<InviteFlags>)>,
 ) -> anyhow::Result<OpenedKeys> {
     let [chosen] = &choice.clusters[..] else {
         bail!(
@@ -26,8 +27,9 @@ pub(super) fn open_keys(
     let opened = OpenedKeys::open(existing)?;
     let keys: BTreeSet<GroupKey> = opened.validators().collect();
 
-    for (name, command) in all.into_iter().filter(|(name, _)| name != chosen) {
-        let taken = command.and_then(|command| validators_of(&command));
+    for (name, settings) in all.into_iter().filter(|(name, _)| name != chosen) {
+        let taken =
+            settings.and_then(|flags| Ok(present_and_expected(&OpenedNode::open(&flags.common.approver)?)));
         let taken = taken.with_context(|| format!("cannot check whether {name} already has these keys"))?;
 
         let shared = keys.intersection(&taken).map(ToString::to_string).collect::<Vec<_>>().join(", ");
@@ -38,13 +40,4 @@ pub(super) fn open_keys(
         );
     }
     Ok(opened)
-}
-
-fn validators_of(command: &Command) -> anyhow::Result<BTreeSet<GroupKey>> {
-    match command {
-        Command::Suggest(suggest) if let Suggest::Validators { common, .. } = &**suggest => {
-            changes::present_and_expected(&common.approver.node)
-        }
-        _ => bail!("expected a `suggest` command"),
-    }
 }

@@ -29,7 +29,7 @@ pub(super) enum Answer {
     Unchanged { id: String },
     AlreadyDone,
     Invited,
-    Failed { error: String },
+    Failed { error: String, kind: json::FailureKind },
 }
 
 impl InCluster {
@@ -45,11 +45,11 @@ impl Outcome {
     }
 
     pub(super) fn fail(&mut self, name: &str, error: &anyhow::Error) {
-        let error = crate::errors::in_full(error);
+        let (kind, error) = (crate::errors::kind(error), crate::errors::in_full(error));
         eprintln!("error: skipping {}: {error}", terminal::one_line(name));
 
         self.has_failed = true;
-        self.clusters.push(InCluster::new(name, Answer::Failed { error }));
+        self.clusters.push(InCluster::new(name, Answer::Failed { error, kind }));
     }
 
     pub(super) fn finish(mut self) -> ExitCode {

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
+use cluster::GroupKey;
 use cluster::hash::hash_bytes;
 use cluster::words::count;
 use custody::{EnvelopeKey, ShareDirectory, ShareExport};
@@ -15,10 +16,11 @@ use reconfiguration::removed::{Departure, StillSigned};
 use setup::joining::fingerprint;
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
+use store::exits::ExitStore;
 use store::{DataDirectory, backups, cluster_files, directory, names, recovery};
 
 use super::removed::{self, Removal};
-use crate::arguments::KeysExport;
+use crate::arguments::{KeysExport, NodeFiles};
 use crate::errors::Help;
 use crate::{passphrase, terminal};
 
@@ -37,12 +39,15 @@ pub(super) fn new_recipient(file: &Path) -> anyhow::Result<ExitCode> {
     directory::write_file(file, secret.as_bytes(), 0o600)?;
     directory::write_file(&public_file, format!("{recipient}\n").as_bytes(), 0o644)?;
 
+    let code = verification_code(&recipient);
+    crate::json::set_result(
+        serde_json::json!({ "file": file.to_string_lossy(), "public_file": public_file.to_string_lossy(), "number": code }),
+    );
     terminal::say(&format!(
         "Wrote the secret key to {}. Keep it private: you need it for `phalanx combine`.\nSend {} to the operators, and read them this \
-         verification code by phone or in person:\n\n    {}",
+         verification code by phone or in person:\n\n    {code}",
         file.display(),
-        public_file.display(),
-        verification_code(&recipient)
+        public_file.display()
     ))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -58,6 +63,11 @@ pub(super) fn export(arguments: &KeysExport) -> anyhow::Result<ExitCode> {
     let spec = chain.context("this node does not know its network yet").help("Start the node once")?.spec;
     let now = EpochClock::of(&spec).current_epoch();
 
+    let code = verification_code(&recipient);
+    if !arguments.replace_recipient {
+        require_no_other_recipient(&removals, &code)?;
+    }
+
     let mut export = ShareExport::new(&spec);
     for removal in &removals {
         let last_epoch = last_signed(removal, &node.data(), &present, now)?;
@@ -67,27 +77,71 @@ pub(super) fn export(arguments: &KeysExport) -> anyhow::Result<ExitCode> {
         export.add(keystores, &removal.lock, &removal.validators, last_epoch)?;
     }
 
+    let exported = BTreeSet::from_iter(removals.iter().flat_map(|removal| &removal.validators).copied());
+    let with_exits = with_signed_exits(node, &exported);
+    export.note_signed_exits(&with_exits);
+    terminal::warn(
+        with_exits
+            .iter()
+            .map(|key| format!("an exit has been signed for {key}, and stays valid after the hand-over")),
+    );
+
     let lines = removed::lines(&removals);
     let validators = count(lines.len(), "validator");
     eprintln!(
         "This will export your key shares of {validators}:\n{}\nWith a threshold of exports, the recipient has the FULL KEYS and can \
          exit these validators or get them slashed.\nFirst destroy all backups from before the removal: a cluster restored from \
          those could sign for these validators again.\nExport them for one recipient only, and compare this verification code with the \
-         recipient by phone or in person:\n\n    {}\n",
-        lines.join("\n"),
-        verification_code(&recipient)
+         recipient by phone or in person:\n\n    {code}\n",
+        lines.join("\n")
     );
     if !arguments.removed.yes {
         terminal::confirm("Does the recipient see the same code, and do you want to export?", "export")?;
     }
 
     let sealed = export.seal(&recipient).context("cannot encrypt the key shares")?;
+    // In this order, a crash leaves no export that the node does not know of.
+    for removal in &removals {
+        removal.shares.note_export(&removal.validators, &code)?;
+    }
     directory::write_file(&arguments.file, &sealed, 0o600)?;
+
+    crate::json::set_result(
+        serde_json::json!({ "file": arguments.file.to_string_lossy(), "validators": exported, "number": code }),
+    );
     terminal::say(&format!(
         "Wrote the key shares of {validators} to {}. Send this file to the recipient; nobody else can decrypt it.",
         arguments.file.display()
     ))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Two holders of one key get it slashed.
+fn require_no_other_recipient(removals: &[Removal], code: &str) -> anyhow::Result<()> {
+    for removal in removals {
+        let exports = removal.shares.exports()?;
+        for (key, recipients) in exports.iter().filter(|(key, _)| removal.validators.contains(key)) {
+            // An operator who has confirmed this recipient once may repeat the export.
+            if let Some(other) = recipients.first().filter(|_| !recipients.contains(code)) {
+                bail!(
+                    Explanation::new(format!(
+                        "you have already exported {key} for the recipient with the verification code {other}. If both run it, it \
+                         will be slashed"
+                    ))
+                    .help("Add --replace-recipient only if that recipient has lost or destroyed its key")
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the validators that somebody other than their new holder may be able to exit.
+fn with_signed_exits(node: &NodeFiles, validators: &BTreeSet<GroupKey>) -> BTreeSet<GroupKey> {
+    let record = crate::command::exit::record::read(node);
+    let stored = ExitStore::complete(&node.data()).by_validator().into_iter().map(|(key, _)| key);
+    let recorded = validators.iter().copied().filter(|key| !record.holders_of(key).is_empty());
+    stored.filter(|key| validators.contains(key)).chain(recorded).collect()
 }
 
 /// Keeps only the last removal of a validator that has left the cluster more than once. The shares of different removals do not combine.

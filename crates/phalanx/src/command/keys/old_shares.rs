@@ -38,6 +38,13 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     if !data.node_state().has_left(lock_hash) {
         require_no_ended_shares(arguments, &lock)?;
     }
+    // A running node does this itself.
+    for removal in RemovedShares::all(&data)? {
+        if let Ok(last_lock) = removal.lock() {
+            removal.retire_returned(&data, &last_lock, &lock)?;
+        }
+    }
+
     let old_shares = OldShares::all(&data, lock_hash)?;
     let copies = "earlier backups, and the old keystores in a validator client or remote signer";
     if old_shares.is_empty() {

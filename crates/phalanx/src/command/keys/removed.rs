@@ -1,18 +1,20 @@
 //! `phalanx keys list-removed` and `drop-removed`: the key shares of validators that have left the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use error_help::Explanation;
 use eth::Epoch;
 use serde::Serialize;
+use setup::monitoring::fetch_status;
 use store::lock_rotation::RemovedShares;
 
-use crate::arguments::{NodeFiles, RemovedValidators};
+use crate::arguments::{NodeFiles, RemovedValidators, RunningNode};
+use crate::environment::runtime;
 use crate::terminal;
 
 /// Validators that one change has removed, and of which this node has key shares.
@@ -28,6 +30,8 @@ struct Listed<'a> {
     public_key: GroupKey,
     last_epoch: Option<Epoch>,
     directory: &'a Path,
+    /// The verification codes of the recipients.
+    exported_for: BTreeSet<String>,
 }
 
 fn all(node: &NodeFiles) -> anyhow::Result<Vec<Removal>> {
@@ -83,7 +87,13 @@ pub(super) fn list(node: &NodeFiles, json: bool) -> anyhow::Result<ExitCode> {
         let mut listed = Vec::new();
         for Removal { shares, validators, .. } in &removals {
             let (last_epoch, directory) = (shares.last_epoch(), shares.directory.as_path());
-            listed.extend(validators.iter().map(|&public_key| Listed { public_key, last_epoch, directory }));
+            let mut exports = shares.exports()?;
+            listed.extend(validators.iter().map(|&public_key| Listed {
+                public_key,
+                last_epoch,
+                directory,
+                exported_for: exports.remove(&public_key).unwrap_or_default(),
+            }));
         }
         crate::json::set_verbatim(serde_json::to_string_pretty(&listed)?);
         return Ok(ExitCode::SUCCESS);
@@ -95,14 +105,58 @@ pub(super) fn list(node: &NodeFiles, json: bool) -> anyhow::Result<ExitCode> {
     for removal in &removals {
         let last = removal.shares.last_epoch().map_or("unknown".to_owned(), |epoch| epoch.to_string());
         let directory = terminal::one_line(&removal.shares.directory.display().to_string());
-        let validators = lines(std::slice::from_ref(removal)).join("\n");
+        let exports = removal.shares.exports()?;
+        let line = |key| {
+            let recipients = exports.get(key).into_iter().flatten();
+            terminal::one_line(&format!(
+                "{key}{}",
+                String::from_iter(recipients.map(|code| format!(", exported for {code}")))
+            ))
+        };
+        let validators =
+            Vec::from_iter(removal.validators.iter().map(|key| format!("  {}", line(key)))).join("\n");
         terminal::say(&format!("{directory} (last epoch {last}):\n{validators}"))?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn drop(arguments: &RemovedValidators) -> anyhow::Result<ExitCode> {
-    let removals = find(arguments, &arguments.node.lock()?)?;
+/// Without the operators' key shares, a validator that nobody runs can be neither handed over nor exited by them.
+fn require_settled(arguments: &RemovedValidators, lock: &Lock, running: &RunningNode) -> anyhow::Result<()> {
+    let status: Option<diagnosis::NodeStatus> =
+        runtime()?.block_on(fetch_status(running.monitoring_address)).ok();
+    let Some(status) = status.filter(|status| status.runs_lock(lock.lock_hash)) else {
+        bail!(
+            Explanation::new(
+                "nothing was deleted: only the running node knows whether anybody runs these validators"
+            )
+            .help("Start the node. If you are sure that each one has exited or runs elsewhere, add --force")
+        );
+    };
+
+    let states =
+        BTreeMap::from_iter(status.removed_validators.iter().map(|known| (known.public_key, known.state)));
+    for key in arguments.validators.iter().copied().map(GroupKey) {
+        let state = states.get(&key).copied().unwrap_or_default();
+        ensure!(
+            state.is_settled(),
+            Explanation::new(format!("nothing was deleted: validator {key} {}", state.text()))
+                .help("Wait until its new holder has attested for three epochs, or exit it")
+                .help("To give the validator up, add --force")
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn drop(
+    arguments: &RemovedValidators,
+    running: &RunningNode,
+    is_forced: bool,
+) -> anyhow::Result<ExitCode> {
+    let lock = arguments.node.lock()?;
+    let removals = find(arguments, &lock)?;
+    if !is_forced {
+        require_settled(arguments, &lock, running)?;
+    }
 
     let lines = lines(&removals);
     let validators = count(lines.len(), "removed validator");
@@ -118,8 +172,9 @@ pub(super) fn drop(arguments: &RemovedValidators) -> anyhow::Result<ExitCode> {
     for Removal { shares, lock, validators } in &removals {
         shares.delete(lock, validators)?;
     }
+    crate::json::set_result(serde_json::json!({ "validators": arguments.validators }));
     terminal::say(&format!(
-        "Deleted the key shares of {validators}. Existing backups, and any validator client or remote signer, may still have copies."
+        "Deleted the key shares of {validators}. Existing backups, the share bundles that they open, and any validator client or remote signer, may still have copies."
     ))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -145,7 +145,13 @@ fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, Str
     rows.extend(restart(status).map(|text| ("Restart", text)));
 
     let open = status.changes.iter().filter(|change| !change.is_closed).count();
-    if open > 0 {
+    let switch = status
+        .changes
+        .iter()
+        .find_map(|change| Some((&change.title, change.switch_epoch.filter(|_| !change.is_closed)?)));
+    if let Some((title, epoch)) = switch {
+        rows.push(("Changes", format!("{title}: takes effect in epoch {epoch}")));
+    } else if open > 0 {
         rows.push(("Changes", format!("{open} pending, see `phalanx changes`")));
     }
     rows

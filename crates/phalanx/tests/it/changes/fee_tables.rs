@@ -53,11 +53,15 @@ fn a_row_that_changes_nothing_is_left_out_and_a_wrong_row_stops_all() {
         ([("FIRST", NEW), ("FIRST", THIRD)], "lines 2 and 3 give validator"),
         ([("FIRST", NEW), (&foreign, NEW)], "line 3"),
         ([("FIRST", NEW), ("SECOND", &zero)], "zero address"),
-        ([("FIRST", OLD), ("SECOND", OLD)], "nothing to change"),
     ] {
         scene.write_fees(&rows);
         scene.at(0, "suggest fee-recipient --from-csv ../fees.csv --yes").refused(&[cause]);
     }
+    scene.write_fees(&[("FIRST", OLD), ("SECOND", OLD)]);
+    assert_has(
+        &scene.at(0, "suggest fee-recipient --from-csv ../fees.csv --yes").well().stdout,
+        &["Nothing to change"],
+    );
     scene.at(0, &format!("suggest fee-recipient {NEW} --from-csv ../fees.csv")).wrong(&["--from-csv"]);
 
     scene.write_fees(&[("FIRST", OLD), ("SECOND", NEW)]);

@@ -107,13 +107,30 @@ fn a_removal_of_all_validators_of_none_or_of_a_foreign_one_is_refused() {
     let beacon = scene.beacon();
     for (words, cause) in [
         ("--validators 1000,1001".to_owned(), "no validator would remain"),
-        ("--withdrawn".to_owned(), "no validator has been withdrawn"),
         ("--validators 7".to_owned(), "no validator in this cluster has index 7"),
         (format!("--validators 0x{}", "ab".repeat(48)), "is not a validator in this cluster"),
     ] {
         scene.at(0, &format!("suggest remove-validators {words} {beacon} --yes")).refused(&[cause]);
     }
+
+    let nothing = scene.at(0, &format!("suggest remove-validators --withdrawn {beacon} --yes")).well();
+    assert_has(&nothing.stdout, &["no validator has been withdrawn"]);
     assert_eq!(scene.listed(0), [json!(null); 0]);
+}
+
+#[test]
+fn a_removal_is_refused_while_a_complete_exit_is_waiting() {
+    let scene = Scene::new();
+    let message = VoluntaryExit { epoch: Epoch(3), validator_index: ValidatorIndex(1_001) };
+    let exit = SignedVoluntaryExit { message, signature: SignatureBytes([9; 96]) };
+    let key = scene.pool(0).pool.lock().validators[1].group_key;
+    ExitStore::complete(&DataDirectory::at(&scene.node(0))).write(&key, exit).expect("written");
+
+    let suggest = |index| {
+        scene.at(0, &format!("suggest remove-validators --validators {index} {} --yes", scene.beacon()))
+    };
+    suggest(1_001).refused(&["exit"]);
+    suggest(1_000).well();
 }
 
 #[test]
@@ -175,6 +192,14 @@ fn a_threshold_of_exports_gives_the_removed_key_and_nothing_else() {
         assert_has(&export(node, &removed).well().stderr, &[code, &removed]);
     }
 
+    scene.as_recipient("keys new-recipient second.key").well();
+    let second =
+        format!("keys export ../x --validators {removed} --recipient-file ../second.key.pub --yes --json");
+    scene.at(0, &second).refused(&["already exported", code, "--replace-recipient"]);
+    assert!(!scene.cluster.join("x").exists());
+    let result = scene.at(0, &format!("{second} --replace-recipient")).well().stdout;
+    assert_eq!(serde_json::from_str::<Value>(&result).expect("JSON")["validators"], json!([removed]));
+
     let combine = |key: &str, nodes: usize| {
         let files: String = (0..nodes).map(|node| format!(" --share-file {node}.shares")).collect();
         scene.as_recipient(&format!("combine --recipient-key-file {key}{files} --output-dir keys --yes"))
@@ -191,7 +216,7 @@ fn a_threshold_of_exports_gives_the_removed_key_and_nothing_else() {
             .map(|key| eth::PublicKeyBytes(key.secret.public_key().to_bytes()).to_string())
             .eq([removed.clone()])
     );
-    let history = crate::program::json(&scene.cluster.join("keys/signing-history.json"));
+    let history = crate::program::json(&scene.cluster.join("keys-history/signing-history.json"));
     let root = crate::beacon_node::hoodi().genesis.genesis_validators_root;
     let signed = json!([{
         "pubkey": removed,
@@ -214,7 +239,10 @@ fn removed_shares_can_sign_an_exit_and_survive_everything_but_their_own_deletion
     };
     let mut entry = listed()[0].take();
     assert!(entry["directory"].take().as_str().is_some_and(|path| path.ends_with(&directory)));
-    assert_eq!(entry, json!({ "public_key": removed, "last_epoch": "9", "directory": null }));
+    assert_eq!(
+        entry,
+        json!({ "public_key": removed, "last_epoch": "9", "directory": null, "exported_for": [] })
+    );
 
     fs::write(scene.cluster.join("passphrase"), "a sample, and no secret").expect("written");
     scene.at(0, "backup ../0.backup --password-file ../passphrase").well();
@@ -233,9 +261,12 @@ fn removed_shares_can_sign_an_exit_and_survive_everything_but_their_own_deletion
     scene
         .at(0, &format!("keys drop-removed --validators {removed},{staying} --yes"))
         .refused(&["is still in this cluster"]);
-    scene.at(0, &format!("keys drop-removed --validators {removed}")).refused(&["--yes"]);
+    scene.at(0, &format!("keys drop-removed --validators {removed} --force")).refused(&["--yes"]);
+    scene
+        .at(0, &format!("keys drop-removed --validators {removed} --yes --monitoring-address 127.0.0.1:1"))
+        .refused(&["only the running node knows", "--force"]);
     assert_eq!(listed()[0]["public_key"], removed);
-    scene.at(0, &format!("keys drop-removed --validators {removed} --yes")).well();
+    scene.at(0, &format!("keys drop-removed --validators {removed} --yes --force")).well();
     assert_eq!(listed(), json!([]));
 }
 
@@ -251,10 +282,10 @@ fn dissolving_a_cluster_warns_of_removed_shares_only_while_a_node_has_some() {
     };
 
     for node in 0..2 {
-        scene.at(node, &format!("keys drop-removed --validators {removed} --yes")).well();
+        scene.at(node, &format!("keys drop-removed --validators {removed} --yes --force")).well();
     }
     assert!(warns("first"));
 
-    scene.at(2, &format!("keys drop-removed --validators {removed} --yes")).well();
+    scene.at(2, &format!("keys drop-removed --validators {removed} --yes --force")).well();
     assert!(!warns("second"));
 }

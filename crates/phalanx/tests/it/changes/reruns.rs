@@ -147,3 +147,39 @@ fn a_node_that_is_still_in_a_failed_ceremony_does_not_say_that_nothing_has_chang
     );
     assert_has(&scene.at(1, "changes").well().stdout, &["  failed\n"]);
 }
+
+#[test]
+fn a_script_can_tell_a_needless_change_and_a_busy_cluster_from_a_failure() {
+    let scene = Scene::new();
+    let result = |node, words: &str| {
+        let said = scene.at(node, &format!("{words} --yes --json"));
+        (said.code, serde_json::from_str::<Value>(&said.stdout).expect("JSON"))
+    };
+
+    let (code, same) = result(0, &format!("suggest fee-recipient {OLD}"));
+    assert_eq!(
+        (code, &same["outcome"], scene.listed(0).len()),
+        (Some(0), &serde_json::json!("unchanged"), 0)
+    );
+
+    scene.suggest(0, "new-shares");
+    let (code, second) = result(0, "suggest validators 1");
+    assert_eq!((code, &second["error"]["kind"]), (Some(1), &serde_json::json!("busy")));
+}
+
+#[test]
+fn waiting_ends_with_a_failure_when_the_change_is_declined() {
+    let scene = Scene::new();
+    let (id, _) = scene.suggest(0, "new-shares");
+
+    let waited = std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| scene.at(1, &format!("approve {id} --yes --wait --json")));
+        crate::process::wait_until(|| scene.listed(1)[0]["approved"] == serde_json::json!([0, 1]));
+        scene.at(2, &format!("decline {id} --yes")).well();
+        scene.exchange();
+        waiting.join().expect("it ends")
+    });
+
+    let result: Value = serde_json::from_str(&waited.stdout).expect("JSON");
+    assert_eq!((waited.code, &result["state"]), (Some(1), &serde_json::json!("declined")));
+}

@@ -40,7 +40,12 @@ fn payload(named: Address, transactions: Vec<Vec<u8>>) -> Payload {
 
 /// An execution node that shows this receipt, and this gain in Gwei beside the withdrawal.
 fn shown(has_last_succeeded: Option<bool>, gain: Option<i128>) -> Execution {
-    let account = |gwei| AccountChange { address: OURS, wei: (gwei + GAIN) * 1_000_000_000, has_sent: false };
+    let account = |gwei| AccountChange {
+        address: OURS,
+        wei: (gwei + GAIN) * 1_000_000_000,
+        has_sent: false,
+        may_pay_out: false,
+    };
     Execution { has_last_succeeded, accounts: gain.map(|gwei| vec![account(gwei)]) }
 }
 
@@ -163,7 +168,7 @@ fn no_withdrawal_and_no_transfer_counts_as_a_priority_fee_however_many_there_are
         let mut payload = Payload { fee_recipient: OURS, transactions, withdrawals, ..Payload::default() };
         let check = |payload: &Payload, fees: u64| {
             let wei = i128::from(withdrawn.iter().chain(sent).sum::<u64>() + fees) * 1_000_000_000;
-            let accounts = vec![AccountChange { address: OURS, wei, has_sent: false }];
+            let accounts = vec![AccountChange { address: OURS, wei, has_sent: false, may_pay_out: false }];
             let execution = Execution { has_last_succeeded: SUCCESS, accounts: Some(accounts) };
             let fee = Fee::default().of_payload(payload, &[OURS], Some(&execution));
             (fee.outcome, fee.paid_gwei)
@@ -184,7 +189,7 @@ fn no_withdrawal_and_no_transfer_counts_as_a_priority_fee_however_many_there_are
 #[test]
 fn what_a_previous_recipient_spends_does_not_hide_the_payment() {
     let mut execution = shown(None, Some(GAIN));
-    let previous = AccountChange { address: PREVIOUS, wei: -DEPOSIT, has_sent: true };
+    let previous = AccountChange { address: PREVIOUS, wei: -DEPOSIT, has_sent: true, may_pay_out: false };
     execution.accounts.as_mut().expect("they are shown").push(previous);
     assert_eq!(outcome(OTHER, vec![sending(OURS, OWN)], Some(&execution)).paid_gwei, Some(OWN));
 }

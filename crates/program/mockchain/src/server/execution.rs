@@ -52,6 +52,7 @@ fn result(state: &ChainState, method: &str, params: &Value) -> Result<Value, Cal
         }
         // The payloads have only builders' transactions, so no fee recipient has ever sent one.
         "eth_getTransactionCount" => quantity(0),
+        "eth_getCode" => json!("0x"),
         "eth_getTransactionReceipt" => match state.payload_with(read(&params[0])?) {
             Some(payload) => json!({ "status": quantity(1), "blockHash": payload }),
             None => Value::Null,

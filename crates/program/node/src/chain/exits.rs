@@ -2,7 +2,8 @@
 //! weeks, and a beacon node that accepted one may lose it.
 //!
 //! Every exit goes through this module, whether the operators approved it as a cluster change or signed it manually. Before an exit is
-//! stored or submitted, [`ChainClient::is_wanted`] checks that the operator has not cancelled it.
+//! stored or submitted, [`ChainClient::is_wanted`] checks that the operator has not cancelled it, and that its validator is still in the
+//! cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,7 +49,10 @@ impl ChainClient {
     async fn is_wanted(&self, key: GroupKey, exit: &SignedVoluntaryExit) -> bool {
         let store = self.config.complete_exits.clone();
         let epoch = exit.message.epoch;
-        let is_wanted = spawn_blocking(move || !store.is_dropped(&key, epoch)).await.unwrap_or(false);
+        // A removed validator may belong to somebody else by now.
+        let is_ours = self.config.fee_recipients.contains_key(&key);
+        let is_wanted =
+            is_ours && spawn_blocking(move || !store.is_dropped(&key, epoch)).await.unwrap_or(false);
         if !is_wanted {
             self.note_exit(key, exit, Outcome::Dropped, "");
         }

@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use cluster::OperatorName;
 use diagnosis::risk::{Risk, StoredFile};
 use diagnosis::status::{Change, ChangeKind, ChangeStage};
 use qbft::PeerIndex;
 use reconfiguration::{Content, Entry, Id, Kind, State, SuggestionPool};
 use store::clock::unix_now;
-use store::past_changes::{self, ChangeRecord};
+use store::past_changes::{self, ChangeRecord, ChangeState};
 
 use super::context::Context;
 use super::details::Details;
 
 /// How many suggested cluster changes the status keeps showing after they have ended. It shows the latest ones.
-const CLOSED: usize = 5;
+const CLOSED: usize = 10;
 
 pub(super) struct Report {
     context: Arc<Context>,
@@ -23,12 +24,21 @@ pub(super) struct Report {
     problem: Option<String>,
     details: Details,
     /// The changes as they were last written to the list of past changes.
-    recorded: Vec<ChangeRecord>,
+    recorded: Option<Vec<ChangeRecord>>,
+    /// The changes whose messages the node has deleted, oldest first.
+    past: Vec<Change>,
 }
 
 impl Report {
     pub(super) fn new(context: Arc<Context>) -> Report {
-        Report { context, logged: None, problem: None, details: Details::default(), recorded: Vec::new() }
+        Report {
+            context,
+            logged: None,
+            problem: None,
+            details: Details::default(),
+            recorded: None,
+            past: Vec::new(),
+        }
     }
 
     /// Logs an error that keeps the node from processing the cluster changes that operators have suggested, such as an exit or a new fee
@@ -45,7 +55,9 @@ impl Report {
     /// node's current step in changing its cluster lock.
     pub(super) fn show(&mut self, pool: &SuggestionPool, progress: Option<String>) {
         let now = unix_now();
-        let mut views = Vec::new();
+        self.record(pool, now);
+
+        let mut views = self.past.clone();
         let mut states = BTreeMap::new();
         for entry in pool.entries() {
             let mut view = self.view(pool, entry, progress.as_deref(), now);
@@ -76,19 +88,23 @@ impl Report {
         drop_oldest_closed(&mut views);
         self.context.status.update(|state| state.changes = views);
         self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), false);
-        self.record(pool, now);
     }
 
     fn record(&mut self, pool: &SuggestionPool, now: u64) {
         let lock_hash = pool.lock().lock_hash;
         let present =
             Vec::from_iter(pool.entries().into_iter().map(|entry| ChangeRecord::of(entry, lock_hash, now)));
-        if present == self.recorded {
+        if self.recorded.as_ref() == Some(&present) {
             return;
         }
 
-        match past_changes::update(&self.context.config.data, &present, lock_hash) {
-            Ok(()) => self.recorded = present,
+        let data = &self.context.config.data;
+        let past = past_changes::read(data, &present, lock_hash).unwrap_or_default();
+        self.past = past[past.len().saturating_sub(CLOSED)..].iter().map(past_view).collect();
+
+        let saved = if present.is_empty() { Ok(()) } else { past_changes::update(data, &present, lock_hash) };
+        match saved {
+            Ok(()) => self.recorded = Some(present),
             Err(error) => {
                 tracing::debug!(topic = "change", %error, "Failed to save the list of past changes")
             }
@@ -125,14 +141,37 @@ impl Report {
                 _ => ChangeStage::Other,
             },
             restarts_nodes: is_under_way,
+            switch_epoch: entry.last_epoch().map(|last| last.0.saturating_add(1)),
             is_closed: progress.is_none() && !matches!(state, State::Open | State::Agreed),
             waits_for_me: pool.waits_for_me(entry, now),
             approved: names(entry.approved()),
-            declined: names(entry.said(Kind::Decline)),
+            // The author retracts a suggestion by declining it.
+            declined: names(&entry.said(Kind::Decline) - &BTreeSet::from([entry.author])),
             missing: names(entry.missing()),
             created_s: entry.suggestion.created,
             expires_s: entry.suggestion.expires,
         }
+    }
+}
+
+/// The operators' numbers may have changed since, so the author has no name.
+fn past_view(record: &ChangeRecord) -> Change {
+    Change {
+        id: format!("{:.8}", record.id),
+        hash: record.id.clone(),
+        title: record.title.clone(),
+        details: record.values.clone(),
+        author: OperatorName::at(record.author).to_string(),
+        state: match record.state {
+            ChangeState::Done => "completed".to_owned(),
+            state => state.text().to_owned(),
+        },
+        stage: ChangeStage::Other,
+        switch_epoch: record.switch_epoch,
+        is_closed: true,
+        created_s: record.created_s,
+        expires_s: record.expires_s,
+        ..Change::default()
     }
 }
 

@@ -9,7 +9,14 @@ use serde_json::json;
 
 /// Fetches evidence that a payload paid the fee recipients: the receipt of its last transaction, and the change in each recipient's balance
 /// and nonce. Either may be enough to prove payment, so if one request fails, the other's result is still returned.
-pub(super) async fn evidence(node: &Rpc, payload: &Payload, recipients: &[Address]) -> Execution {
+///
+/// `vault` is a contract that is known to keep what it receives.
+pub(super) async fn evidence(
+    node: &Rpc,
+    payload: &Payload,
+    recipients: &[Address],
+    vault: Option<Address>,
+) -> Execution {
     let mut execution = Execution::default();
     let Some(last) = payload.transactions.last() else { return execution };
     match has_succeeded(node, last, payload.block_hash).await {
@@ -18,7 +25,7 @@ pub(super) async fn evidence(node: &Rpc, payload: &Payload, recipients: &[Addres
             tracing::warn!(topic = "tracker", %error, "Failed to fetch the receipt of the block's last transaction")
         }
     }
-    match account_changes(node, payload, recipients).await {
+    match account_changes(node, payload, recipients, vault).await {
         Ok(accounts) => execution.accounts = Some(accounts),
         Err(error) => {
             tracing::warn!(topic = "tracker", %error, "Failed to fetch the fee recipient's balance")
@@ -44,6 +51,7 @@ async fn account_changes(
     node: &Rpc,
     payload: &Payload,
     recipients: &[Address],
+    vault: Option<Address>,
 ) -> Result<Vec<AccountChange>, Error> {
     let mut changes = Vec::new();
     for &address in recipients {
@@ -51,7 +59,16 @@ async fn account_changes(
         let wei = wei.map_err(|why| node.failed(why))?;
         // The nonce is only needed to explain a low balance, so a server that rejects this query is still usable.
         let sent = change(node, "eth_getTransactionCount", address, payload).await?;
-        changes.push(AccountChange { address, wei, has_sent: sent.is_ok_and(|count| count != 0) });
+        let is_plain =
+            value_at(node, "eth_getCode", address, payload.block_hash).await?.is_ok_and(|code| code == "0x");
+
+        let may_pay_out = !is_plain && vault != Some(address);
+        changes.push(AccountChange {
+            address,
+            wei,
+            has_sent: sent.is_ok_and(|count| count != 0),
+            may_pay_out,
+        });
     }
     Ok(changes)
 }
@@ -71,25 +88,32 @@ async fn change(
     Ok(after.and_then(|after| Ok(after - before?)))
 }
 
-/// Queries an account's balance or nonce at `block`, depending on whether `method` is `eth_getBalance` or `eth_getTransactionCount`. Names
-/// the block with an EIP-1898 object first. If that is rejected, retries with the bare hash that the execution API schema specifies.
-///
-/// The outer error means that the execution client gave no JSON-RPC response. The inner error means that it rejected the query, or did not
-/// return a number.
 async fn number_at(
     node: &Rpc,
     method: &str,
     address: Address,
     block: Hash32,
 ) -> Result<Result<i128, String>, Error> {
+    let number =
+        |text: String| quantity(&text).ok_or_else(|| format!("the response to {method} is not a number"));
+    Ok(value_at(node, method, address, block).await?.and_then(number))
+}
+
+/// Queries an account's balance, nonce or code at `block`. Names the block with an EIP-1898 object first. If that is rejected, retries with
+/// the bare hash that the execution API schema specifies.
+///
+/// The outer error means that the execution client gave no JSON-RPC response, and the inner one that it rejected the query.
+async fn value_at(
+    node: &Rpc,
+    method: &str,
+    address: Address,
+    block: Hash32,
+) -> Result<Result<String, String>, Error> {
     let mut response = node.call(method, json!([address, { "blockHash": block }])).await?;
     if response.is_err() {
         response = node.call(method, json!([address, block])).await?;
     }
-    Ok(match response {
-        Ok(text) => quantity(&text).ok_or_else(|| format!("the response to {method} is not a number")),
-        Err(rejection) => Err(rejection.message),
-    })
+    Ok(response.map_err(|rejection| rejection.message))
 }
 
 /// Parses a JSON-RPC hex quantity. The result is never negative, so subtracting one result from another cannot overflow.
@@ -121,7 +145,7 @@ pub(super) mod tests {
     async fn shown_by(node: &Rpc) -> Execution {
         let payload =
             Payload { block_hash: BLOCK, transactions: vec![vec![1], vec![2]], ..Payload::default() };
-        evidence(node, &payload, &[Address([1; 20])]).await
+        evidence(node, &payload, &[Address([1; 20])], None).await
     }
 
     #[tokio::test]
@@ -144,6 +168,24 @@ pub(super) mod tests {
             let execution = shown_by(&node.await).await;
             assert_eq!(execution.has_last_succeeded, expected);
             assert!(execution.accounts.is_none());
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_plain_account_or_the_vault_keeps_what_it_gets() {
+        let (payload, address) =
+            (Payload { transactions: vec![vec![1]], ..Payload::default() }, Address([1; 20]));
+        for (code, vault, expected) in [
+            (json!({ "result": "0x" }), None, false),
+            (json!({ "result": "0x6080" }), None, true),
+            (json!({ "result": "0x6080" }), Some(address), false),
+            (json!({ "error": { "code": -32601, "message": "no such method" } }), None, true),
+        ] {
+            let node = serving(move |call| {
+                if call["method"] == "eth_getCode" { code.clone() } else { json!({ "result": "0x0" }) }
+            });
+            let accounts = evidence(&node.await, &payload, &[address], vault).await.accounts;
+            assert_eq!(accounts.map(|accounts| accounts[0].may_pay_out), Some(expected));
         }
     }
 

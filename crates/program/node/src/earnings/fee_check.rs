@@ -168,7 +168,9 @@ impl FeeCheck {
 
     /// Fetches evidence of the payload's payment from the execution node. Returns `None` if none is configured.
     async fn execution(&self, payload: &Payload, recipients: &[Address]) -> Option<Execution> {
-        Some(execution::evidence(self.execution_node.as_ref()?, payload, recipients).await)
+        let vault = diagnosis::lido::vaults(self.chain.config.spec.genesis.genesis_fork_version)
+            .map(|vaults| vaults.rewards);
+        Some(execution::evidence(self.execution_node.as_ref()?, payload, recipients, vault).await)
     }
 
     pub(super) async fn report(&self, block: Root, fee: Fee) {
@@ -262,6 +264,9 @@ mod tests {
     fn balance(call: &Value) -> Value {
         if !call["params"][1].is_string() {
             return json!({ "error": { "code": -32602, "message": "invalid params" } });
+        }
+        if call["method"] == "eth_getCode" {
+            return json!({ "result": "0x" });
         }
         let has_gained =
             call["method"] == "eth_getBalance" && call["params"] == json!([OURS, Hash32([1; 32])]);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use beacon::client::RewardSource;
-use earnings::{PaidBlock, Payments, Validators, attesters};
+use earnings::{PaidBlock, Payments, Validators};
 use eth::{Epoch, Root, Slot, Spec, ValidatorIndex};
 
 use super::sync_positions::NetParticipation;
@@ -67,8 +67,8 @@ impl RewardsQuery<'_> {
         let anchor = self.anchor(epoch).await?;
         if anchor != payments.anchor {
             let blocks = self.blocks(epoch, anchor).await?;
-            let proposers = payments.proposers.take();
-            *payments = Payments { epoch, anchor, blocks, proposers, ..Payments::default() };
+            let (proposers, tenures) = (payments.proposers.take(), std::mem::take(&mut payments.tenures));
+            *payments = Payments { epoch, anchor, blocks, proposers, tenures, ..Payments::default() };
         }
         let mut rejections = Vec::new();
         // Some beacon nodes never return the proposers of a past epoch. That leaves a gap, but must not block the reward queries.
@@ -83,7 +83,8 @@ impl RewardsQuery<'_> {
         if let Some(all) = committee
             && payments.sync_members.is_none()
         {
-            let members: BTreeSet<_> = all.iter().copied().filter(|it| validators.contains_key(it)).collect();
+            let members: BTreeSet<_> =
+                all.iter().copied().filter(|it| payments.is_ours(*it, validators)).collect();
             payments.sync_members = Some(members.into_iter().collect());
         }
         let committee = committee.unwrap_or_default();
@@ -111,7 +112,7 @@ impl RewardsQuery<'_> {
         }
         if payments.attestations.is_none() {
             let attested = Epoch(epoch.0.saturating_sub(1));
-            let attesters = attesters(validators, epoch);
+            let attesters = payments.attesters(validators);
             let rewards =
                 self.request(Effort::State(epoch), source.attestation_rewards(attested, &attesters)).await;
             // This is the only response that is not tied to a block root, so check for a reorg.

@@ -125,6 +125,7 @@ impl Scene {
             details: Details::default(),
         };
         chain.config.status.set_chain_validators((10..).zip(KEYS).map(validator).collect::<Vec<_>>().into());
+        chain.config.status.set_removed_on_chain(Arc::default());
         let now = chain.config.spec.epoch_of(chain.current_slot());
         beacon_node.lock().head = now.0 * 8 + 1;
         Scene { beacon_node, chain, place: tempfile::tempdir().expect("a directory"), now }
@@ -149,7 +150,8 @@ impl Scene {
 
     /// Collects all due epochs without the delays between attempts, and returns the number of attempts.
     async fn catch_up(&self, collector: &mut Collector) -> usize {
-        let (slot, validators, mut tries) = (Slot(self.now.0 * 8 + 1), collector.validators(), 0);
+        let (slot, validators, mut tries) =
+            (Slot(self.now.0 * 8 + 1), collector.validators().expect("known"), 0);
         while let Some(epoch) = collector.wanted(slot) {
             collector.try_epoch(epoch, &validators).await.expect("stored");
             collector.unfinished.values_mut().for_each(|unfinished| unfinished.not_before = slot);

@@ -65,6 +65,8 @@ pub(crate) enum Request {
     /// current shares.
     #[serde(rename = "DeleteFormer")]
     DeleteOldShares,
+    /// Return the removed validators of which the node has key shares. The shares of those that have returned become old shares.
+    RemovedValidators,
     /// Record that this operator has left the cluster, and archive the node's key shares so that they are no longer used.
     Leave,
     /// Return the CPU time and log counters of the process that holds the key shares, for the node's metrics.
@@ -101,6 +103,8 @@ pub(crate) enum Response {
     StartState(duty::StartState),
     ProposerConfig(Outcome),
     ExposedSecrets(Vec<String>),
+    /// Each with its last epoch in the cluster.
+    RemovedValidators(BTreeMap<GroupKey, Option<eth::Epoch>>),
     /// The response to `Request::AwaitFileChange`. False if the keeper cannot watch the files, and has not waited.
     IsWatching(bool),
     Shares(Decryption, BTreeSet<GroupKey>),

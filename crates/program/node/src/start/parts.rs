@@ -240,6 +240,10 @@ impl Parts<'_> {
             "the file permissions task",
             status::permissions::follow(Arc::clone(&self.status), self.keeper.clone()),
         );
+        tasks.spawn(
+            "the removed validators task",
+            status::removed::follow(chain.clone(), self.keeper.clone()),
+        );
         let turns = chain.clone();
         tasks.spawn(
             "the fork schedule task",

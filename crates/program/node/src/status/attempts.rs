@@ -55,8 +55,11 @@ async fn restore(chain: &ChainClient, data: DataDirectory) {
 }
 
 fn note_builders(chain: &ChainClient) {
-    let requests = chain.config.builders.direct().iter().map(Builder::name).collect();
-    chain.config.status.update(|state| state.builders.configured = requests);
+    let builders = chain.config.builders.direct();
+    chain.config.status.update(|state| {
+        state.builders.configured = builders.iter().map(Builder::name).collect();
+        state.builders.trusted_gwei = builders.iter().map(|it| (it.name(), it.trusted_gwei)).collect();
+    });
 }
 
 async fn review_each_slot(chain: &ChainClient, identity: &Identity, me: PeerIndex) {

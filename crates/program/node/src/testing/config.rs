@@ -33,6 +33,7 @@ pub(crate) fn at(place: &Path) -> Config {
         proposer_config_file: None,
         full_blocks: false,
         monitoring_address: anywhere,
+        local_hosts_only: None,
         alerts: telemetry::alerts::Config::default(),
         p2p_tcp_addresses: Vec::new(),
         p2p_external: Vec::new(),

@@ -298,7 +298,7 @@ impl Files {
             Keystores::read(Some(&removed.keystores()), &own_shares(&lock, node), passphrase, None)?;
 
         let prefix = format!("{}/{}", names::REMOVED_VALIDATORS, reconfiguration::Id(lock.lock_hash));
-        for name in [names::LOCK, names::LAST_EPOCH] {
+        for name in [names::LOCK, names::LAST_EPOCH, names::EXPORTS] {
             self.copy_if_there(&format!("{prefix}/{name}"), &removed.directory.join(name))?;
         }
         self.add_all(&format!("{prefix}/{}", names::KEYSTORES), std::mem::take(&mut keystores.files));

@@ -160,7 +160,7 @@ pub(super) fn is_known(path: &str) -> bool {
         Some((names::REMOVED_VALIDATORS, rest)) => rest.split_once('/').is_some_and(|(id, name)| {
             let is_keystore = name.starts_with(names::KEYSTORES) && is_known(name);
             let is_id = id.len() == 8 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
-            is_id && (is_keystore || [names::LOCK, names::LAST_EPOCH].contains(&name))
+            is_id && (is_keystore || [names::LOCK, names::LAST_EPOCH, names::EXPORTS].contains(&name))
         }),
         Some(_) => false,
         None => {

@@ -10,6 +10,7 @@ use custody::{NodeShares, RecoverySecret, handover};
 use error_help::Explanation;
 use eth::{Epoch, Root};
 use reconfiguration::share_bundle::{Generation, Label, MAX_BYTES, ShareBundle};
+use serde::{Deserialize, Serialize};
 use slashing::{Interchange, ValidatorHistory};
 use store::names;
 use store::recovery::{self, RecoveryKey, RecoveryKeys};
@@ -33,6 +34,54 @@ pub struct Content {
     pub shares: NodeShares,
     /// The network addresses of the cluster's nodes. Each map key is a node's public identity key, in hex with a `0x` prefix.
     pub addresses: BTreeMap<String, Vec<String>>,
+    /// The key shares of the validators that have left the cluster, for each removal.
+    pub removed: Vec<(Removal, NodeShares)>,
+}
+
+/// Describes the key shares of one removal in a bundle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Removal {
+    /// The hash of the last lock that listed the validators. The lock itself is too large for a bundle, and comes from a peer.
+    pub lock: Root,
+    pub lock_bytes: usize,
+    pub last_epoch: Option<Epoch>,
+    pub shares: usize,
+}
+
+/// The JSON that follows the current key shares.
+#[derive(Serialize, Deserialize)]
+struct Appendix {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    removed: Option<SealedRemovals>,
+    #[serde(flatten)]
+    addresses: BTreeMap<String, Vec<String>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SealedRemovals {
+    removals: Vec<Removal>,
+    /// The shares of all removals in a row. Key shares leave `custody` only encrypted.
+    #[serde(with = "const_hex::serde")]
+    shares: Vec<u8>,
+}
+
+impl SealedRemovals {
+    fn seal(removed: Vec<(Removal, NodeShares)>, recipients: &[&str]) -> Option<SealedRemovals> {
+        let (mut removals, mut all) = (Vec::new(), NodeShares::default());
+        for (removal, shares) in removed {
+            removals.push(removal);
+            all.append(shares);
+        }
+
+        let shares = all.seal_for(recipients, b"null").filter(|_| !removals.is_empty())?;
+        Some(SealedRemovals { removals, shares })
+    }
+
+    fn open(self, secret: &RecoverySecret) -> Option<Vec<(Removal, NodeShares)>> {
+        let count = self.removals.iter().map(|removal| removal.shares).fold(0, usize::saturating_add);
+        let (mut all, ()) = NodeShares::unseal(&self.shares, secret, count)?;
+        self.removals.into_iter().map(|removal| Some((removal, all.take_first(removal.shares)?))).collect()
+    }
 }
 
 impl Content {
@@ -42,14 +91,16 @@ impl Content {
     /// # Errors
     /// No recovery key is valid, or the cluster has too many validators for one bundle.
     pub fn seal(
-        &self,
+        self,
         lock: &Lock,
         generation: Generation,
         recipients: &[&str],
         key: &NodeKey,
     ) -> Result<ShareBundle, Error> {
         // The peers' addresses are encrypted together with the shares.
-        let appendix = serde_json::to_vec(&self.addresses).expect("texts always make JSON");
+        let appendix =
+            Appendix { removed: SealedRemovals::seal(self.removed, recipients), addresses: self.addresses };
+        let appendix = serde_json::to_vec(&appendix).expect("texts always make JSON");
         let content = self
             .shares
             .seal_for(recipients, &appendix)
@@ -109,7 +160,11 @@ impl Recovering<'_> {
             return Err(Error::ShareBundle("it is outdated, or not newer than the backup".into()));
         }
         let opened = NodeShares::unseal(bundle.content(), self.secret, generation.validators);
-        opened.map(|(shares, addresses)| Content { shares, addresses }).ok_or(Error::ShareBundle(
+        let content = |(shares, Appendix { removed, addresses })| {
+            let removed = removed.map_or(Some(Vec::new()), |sealed| sealed.open(self.secret))?;
+            Some(Content { shares, addresses, removed })
+        };
+        opened.and_then(content).ok_or(Error::ShareBundle(
             Explanation::new("it was not encrypted for this backup")
                 .help("Restore your first or your latest backup"),
         ))
@@ -235,6 +290,34 @@ impl Backup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_shares_of_removed_validators_travel_in_the_appendix() {
+        let (recipient, secret) = RecoverySecret::new_recovery_key();
+        let shares = |node: usize| NodeShares::from(fixtures::cluster().nodes[node].shares.clone());
+        let count = fixtures::cluster().nodes[0].shares.len();
+        let removal = |byte| Removal {
+            lock: Root([byte; 32]),
+            lock_bytes: 9,
+            last_epoch: Some(Epoch(7)),
+            shares: count,
+        };
+
+        let sealed =
+            SealedRemovals::seal(vec![(removal(1), shares(0)), (removal(2), shares(1))], &[&recipient]);
+        let json =
+            serde_json::to_string(&Appendix { removed: sealed, addresses: BTreeMap::new() }).expect("JSON");
+        let first =
+            format!(r#"{{"lock":"0x{}","lock_bytes":9,"last_epoch":"7","shares":{count}}}"#, "01".repeat(32));
+        assert!(json.starts_with(&format!(r#"{{"removed":{{"removals":[{first},"#)), "{json}");
+
+        let Appendix { removed, .. } = serde_json::from_str(&json).expect("an appendix");
+        let opened = removed.and_then(|sealed| sealed.open(&RecoverySecret::parse(&secret)));
+        assert!(opened == Some(vec![(removal(1), shares(0)), (removal(2), shares(1))]));
+
+        let earlier: Appendix = serde_json::from_str(r#"{"0x02":["a:1"]}"#).expect("the format of 0.9.0");
+        assert_eq!((earlier.removed.is_none(), earlier.addresses.len()), (true, 1));
+    }
 
     #[test]
     fn a_bundles_lock_may_lack_validators_only_after_a_removal_in_the_same_cluster() {

@@ -64,7 +64,9 @@ pub fn signed_exits(
     if matches!(content, Content::RemoveValidators(_)) {
         let removed = BTreeSet::from_iter(content.removed_validators(lock));
         let dropped = partial_exits().into_iter().filter(|(key, _)| removed.contains(key));
-        return Vec::from_iter(pending_exits(dropped.collect(), false));
+        let holders = record.in_words(lock, roster, |key| removed.contains(key)).into_iter();
+        let stay_valid = holders.map(|holder| format!("{holder}. That stays valid after the removal"));
+        return pending_exits(dropped.collect(), false).into_iter().chain(stay_valid).collect();
     }
     let Ok(Some(after)) = content.new_definition(lock) else { return Vec::new() };
 

@@ -104,6 +104,8 @@ fn on_chain(facts: &Facts, validator: &Validator, queued: Option<&[(u64, Epoch)]
     };
     match validator.status {
         Status::WithdrawalDone => (Stage::Withdrawn, None),
+        // The stake is gone, and the balance is what its sync committee has earned since.
+        Status::WithdrawalPossible if details.effective_balance == Some(0) => (Stage::Withdrawn, None),
         Status::ActiveSlashed | Status::ExitedSlashed => (Stage::Slashed, withdrawal()),
         Status::ExitedUnslashed | Status::WithdrawalPossible => (Stage::Exited, withdrawal()),
         Status::ActiveExiting if has_come(details.exit_epoch) => (Stage::Exited, withdrawal()),

@@ -8,6 +8,7 @@
 //!     cluster-lock.json    that lock
 //!     validator_keys/      the keystores of the removed validators only
 //!     last-epoch           no ledger lets the cluster sign for them after this epoch
+//!     exports.json         for whom each validator's share has been exported
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,12 +16,23 @@ use std::fs;
 use std::path::PathBuf;
 
 use cluster::{GroupKey, Lock};
-use eth::{Epoch, PublicKeyBytes};
+use custody::{NodeShares, Passphrase, Protection};
+use error_help::Explanation;
+use eth::{Epoch, PublicKeyBytes, Root};
 use reconfiguration::Id;
 
-use super::{KeystoreIndex, make_directory, old_shares, remove_directory, remove_file, sync_parent};
+use super::{
+    KeystoreIndex, archive, make_directory, old_shares, remove_directory, remove_file, rename_if_there,
+    sync_parent,
+};
 use crate::directory::{replace_file, sync_directory};
-use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
+use crate::{DataDirectory, Error, cluster_files, json_file, ledger_setup, names};
+
+/// Enough for 10,000 validators with several recipients each.
+const MAX_EXPORTS_BYTES: usize = 4 << 20;
+
+/// The verification codes of the recipients for whom each validator's share has been exported.
+pub type Exports = BTreeMap<GroupKey, BTreeSet<String>>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemovedShares {
@@ -65,7 +77,100 @@ impl RemovedShares {
     /// # Errors
     /// The file is missing or damaged.
     pub fn lock(&self) -> Result<Lock, Error> {
-        cluster_files::load_lock(&self.directory.join(names::LOCK))
+        let path = self.directory.join(names::LOCK);
+        if !ledger_setup::exists(&path)? {
+            let why = Explanation::new(format!("{} is missing", path.display()));
+            return Err(Error::Setting {
+                flag: "--data-dir",
+                why: why.help("Copy that file from another operator"),
+            });
+        }
+        cluster_files::load_lock(&path)
+    }
+
+    /// # Errors
+    /// The file exists, but is unreadable or damaged.
+    pub fn exports(&self) -> Result<Exports, Error> {
+        let path = self.directory.join(names::EXPORTS);
+        if !ledger_setup::exists(&path)? {
+            return Ok(Exports::new());
+        }
+
+        json_file::read_if_intact(&path, MAX_EXPORTS_BYTES).ok_or_else(|| {
+            let why =
+                Explanation::new(format!("{} is damaged, so earlier exports are unknown", path.display()));
+            Error::Setting {
+                flag: "--data-dir",
+                why: why.help("Ask the other operators who has these validators, then delete that file"),
+            }
+        })
+    }
+
+    pub fn note_export(&self, validators: &BTreeSet<GroupKey>, recipient: &str) -> Result<(), Error> {
+        let mut exports = self.exports()?;
+        for validator in validators {
+            exports.entry(*validator).or_default().insert(recipient.to_owned());
+        }
+
+        let path = self.directory.join(names::EXPORTS);
+        json_file::write(&path, &exports, 0o644)?;
+        crate::directory::give_to_owner_of_parent(&path);
+        Ok(())
+    }
+
+    /// Returns the removal whose last lock has this hash. Its directory need not exist.
+    pub fn of(data: &DataDirectory, lock_hash: Root) -> RemovedShares {
+        RemovedShares { directory: data.path(names::REMOVED_VALIDATORS).join(Id(lock_hash).to_string()) }
+    }
+
+    /// Creates the directory, completely or not at all, with key shares from a share bundle. `lock` is `None` if no peer has sent it.
+    pub fn recover(
+        &self,
+        (lock, last_epoch): (Option<&Lock>, Option<Epoch>),
+        shares: &NodeShares,
+        passphrase: Option<&Passphrase>,
+    ) -> Result<(), Error> {
+        let all = self.directory.parent().unwrap_or(&self.directory);
+        let draft = RemovedShares { directory: all.with_extension("recovering") };
+        remove_directory(&draft.directory)?;
+        make_directory(&draft.keystores())?;
+
+        shares.write_keystores(&draft.keystores(), Protection::Pbkdf2, passphrase)?;
+        if let Some(lock) = lock {
+            replace_file(&draft.directory.join(names::LOCK), &lock.to_json(), 0o444)?;
+        }
+        if let Some(last_epoch) = last_epoch {
+            replace_file(
+                &draft.directory.join(names::LAST_EPOCH),
+                format!("{last_epoch}\n").as_bytes(),
+                0o644,
+            )?;
+        }
+        sync_directory(&draft.keystores())?;
+
+        make_directory(all)?;
+        rename_if_there(&draft.directory, &self.directory)?;
+        sync_parent(&self.directory)
+    }
+
+    /// Moves the shares of validators that `present` lists again to `former-locks`, where the rule for old shares deletes them. `lock` is
+    /// this removal's.
+    pub fn retire_returned(&self, data: &DataDirectory, lock: &Lock, present: &Lock) -> Result<(), Error> {
+        // A restored node may have recovered this removal before it has switched to a lock that follows it.
+        if lock.definition.removals() >= present.definition.removals() {
+            return Ok(());
+        }
+
+        let listed = BTreeSet::from_iter(present.validators.iter().map(|validator| validator.group_key));
+        let returned = lock.validators.iter().filter(|validator| listed.contains(&validator.group_key));
+        let shares = returned.flat_map(|validator| &validator.shares).map(|share| share.0).collect();
+
+        let index = KeystoreIndex::read(&self.keystores())?;
+        if index.paths_of(&shares).is_empty() {
+            return Ok(());
+        }
+        old_shares::archive_keystores(&index, &shares, &archive(data, lock)?, self.last_epoch())?;
+        self.delete(lock, &BTreeSet::new())
     }
 
     pub fn validators(&self, lock: &Lock) -> Result<BTreeMap<GroupKey, PathBuf>, Error> {
@@ -102,6 +207,20 @@ impl RemovedShares {
     }
 }
 
+/// Returns the validators of which the node has recovered a share from a removal after `previous`. Its own share of those may be outdated.
+pub(super) fn recovered_after(data: &DataDirectory, previous: &Lock) -> Result<BTreeSet<GroupKey>, Error> {
+    let mut validators = BTreeSet::new();
+    for removal in RemovedShares::all(data)? {
+        if let Ok(lock) = removal.lock()
+            && lock.lock_hash != previous.lock_hash
+            && lock.definition.removals() >= previous.definition.removals()
+        {
+            validators.extend(removal.validators(&lock)?.into_keys());
+        }
+    }
+    Ok(validators)
+}
+
 /// Moves the keystores of `shares` out of the node's keystore directory. It is safe to repeat the call after a crash at any point.
 pub(super) fn keep(
     data: &DataDirectory,
@@ -114,9 +233,8 @@ pub(super) fn keep(
         return Ok(());
     }
 
-    let all = data.path(names::REMOVED_VALIDATORS);
-    let directory = all.join(Id(previous.lock_hash).to_string());
-    make_directory(&all)?;
+    let RemovedShares { directory } = RemovedShares::of(data, previous.lock_hash);
+    make_directory(&data.path(names::REMOVED_VALIDATORS))?;
     make_directory(&directory)?;
 
     replace_file(&directory.join(names::LOCK), &previous.to_json(), 0o444)?;

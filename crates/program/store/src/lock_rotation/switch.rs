@@ -32,6 +32,8 @@ struct Switching<'a> {
     last_epoch: Option<Epoch>,
     old_shares: BTreeSet<PublicKeyBytes>,
     new_shares: BTreeSet<PublicKeyBytes>,
+    /// The removed validators whose shares a share bundle has brought.
+    recovered: BTreeSet<GroupKey>,
     archive: PathBuf,
     replacement_proofs: ReplacementProofs,
     /// The path and public key of each old or new keystore in the node's keystore directory. Keystores that are unreadable or do not state
@@ -69,6 +71,10 @@ impl LockRotation {
             paths,
             old_shares: own_shares(&previous, &key.public_key()),
             new_shares: own_shares(&next, &key.public_key()),
+            recovered: match plan.is_recovered {
+                true => removed_shares::recovered_after(&paths.data, &previous)?,
+                false => BTreeSet::new(),
+            },
             archive: archive_directory(&paths.data, previous.lock_hash),
             previous,
             next,
@@ -166,8 +172,10 @@ impl Switching<'_> {
     }
 
     fn removed_shares(&self) -> BTreeSet<PublicKeyBytes> {
-        let of_all_operators =
-            self.previous.removed_by(&self.next).into_iter().flat_map(|validator| &validator.shares);
+        let mut removed = self.previous.removed_by(&self.next);
+        removed.retain(|validator| !self.recovered.contains(&validator.group_key));
+
+        let of_all_operators = removed.into_iter().flat_map(|validator| &validator.shares);
         of_all_operators.map(|share| share.0).filter(|share| self.old_shares.contains(share)).collect()
     }
 

@@ -351,6 +351,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             with(&key, "Builder registrations are being accepted again")
         }
         (Subject::BuilderSetting, _) => with(&key, "This node's builder setting is OK again").after(epoch_s),
+        (Subject::RemovedValidator, _) => with(&key, "No removed validator is missing its duties any more"),
         (Subject::Disk, _) => with(&key, "Disk space is sufficient again"),
         (Subject::Stall, _) => with(&key, "The beacon nodes are receiving blocks again"),
         (Subject::Finality, _) => with(&key, "The chain is finalizing again"),
@@ -372,6 +373,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             | Subject::Settings
             | Subject::SyncCommittee
             | Subject::DoppelgangerCheck
+            | Subject::RemovedShares
             | Subject::Unknown,
             _,
         ) => return None,

@@ -144,10 +144,8 @@ impl Wanted {
                 .ok()
                 .map(|position| earnings[position].totals)
         };
-        let mut found: Vec<&ValidatorSummary> = validators
-            .iter()
-            .filter(|it| self.stage.is_none_or(|stage| stage == it.stage) && is_found(it, &search))
-            .collect();
+        let mut found = matching(validators, &search);
+        found.retain(|it| self.stage.is_none_or(|stage| stage == it.stage));
         found.sort_by_cached_key(|it| {
             let value: Option<i128> = match self.sort {
                 Column::Index => it.index.map(|index| index.0.into()),
@@ -180,18 +178,21 @@ impl Wanted {
     }
 }
 
-fn is_found(validator: &ValidatorSummary, search: &str) -> bool {
-    if search.is_empty() {
-        return true;
+/// An index wins over keys and addresses, because nearly every key contains a short number somewhere.
+fn matching<'a>(validators: &'a [ValidatorSummary], search: &str) -> Vec<&'a ValidatorSummary> {
+    let has_index = |it: &&ValidatorSummary| {
+        search.is_empty() || it.index.is_some_and(|index| index.0.to_string().starts_with(search))
+    };
+    let by_index = Vec::from_iter(validators.iter().filter(has_index));
+    if !by_index.is_empty() {
+        return by_index;
     }
-    // Nearly every key contains a short number somewhere.
-    if search.parse::<u32>().is_ok() {
-        return validator.index.is_some_and(|index| index.0.to_string().starts_with(search));
-    }
+
     let has = |bytes: &[u8]| const_hex::encode_prefixed(bytes).contains(search);
-    has(&validator.key.0.0)
-        || has(&validator.fee_recipient.0)
-        || validator.withdrawal_address.is_some_and(|it| has(&it.0))
+    let has_digits = |it: &&ValidatorSummary| {
+        has(&it.key.0.0) || has(&it.fee_recipient.0) || it.withdrawal_address.is_some_and(|it| has(&it.0))
+    };
+    validators.iter().filter(has_digits).collect()
 }
 
 #[cfg(test)]
@@ -246,6 +247,7 @@ mod tests {
     #[test]
     fn a_search_finds_indices_keys_and_addresses() {
         assert_eq!(found(json!({ "search": " 12 " })), "10: 12 120 121 122");
+        assert_eq!(found(json!({ "search": "1111111" })), "180: 0 1 2 3");
         assert_eq!(found(json!({ "search": "AB00C6" })), "1: 198");
         assert_eq!(found(json!({ "search": shown_address(Address([0xee; 20])) })), "20: - - - -");
         assert_eq!(found(json!({ "search": format!("0x{:040x}", 17) })), "1: 17");

@@ -98,3 +98,14 @@ async fn a_dropped_exit_is_neither_stored_nor_offered_however_it_is_completed() 
         assert_eq!(*offers.borrow(), 1);
     }
 }
+
+#[tokio::test]
+async fn the_stored_exit_of_a_removed_validator_is_kept_but_never_offered() {
+    let place = tempfile::tempdir().expect("a directory");
+    let store = ExitStore::complete(&store::DataDirectory::at(place.path()));
+    store.write(&KEYS[0], EXIT).expect("written");
+
+    let (chain, offers) = started(&store, "active_ongoing", 200).await;
+    changed(chain, |config| _ = config.fee_recipients.remove(&KEYS[0])).offer_stored_exits().await;
+    assert_eq!((*offers.borrow(), store.load()), (0, vec![EXIT]));
+}

@@ -7,11 +7,13 @@ use std::sync::Arc;
 
 use cluster::Lock;
 use custody::{KeystoreDirectory, Passphrase, Protection, RecoverySecret};
+use eth::Root;
 use parking_lot::Mutex;
 use reconfiguration::share_bundle::{Generation, Label, ShareBundle};
-use setup::backup::share_bundle::Recovering;
+use setup::backup::share_bundle::{Recovering, Removal};
 use store::directory::NodeFiles;
 use store::exits::ExitStore;
+use store::lock_rotation::RemovedShares;
 use store::{backups, cluster_files, names};
 use tokio::task::block_in_place;
 
@@ -99,7 +101,7 @@ impl CatchUp {
             return;
         }
         let adopt_with_lock =
-            || self.adopt(&bundle, &cluster_files::load_lock(&self.path(names::BROUGHT_LOCK))?);
+            || self.adopt(&bundle, &cluster_files::load_lock(&self.path(names::BROUGHT_LOCK))?, &[]);
         if let Err(error) = adopt_with_lock() {
             self.note_failure("the file passed to `restore --parcel`".to_owned(), &error);
         }
@@ -134,20 +136,38 @@ impl CatchUp {
             .ok_or("the peer is withholding the share bundle, or its copy is corrupt")?;
         let bundle = ShareBundle::parse(&json).ok_or("the peer sent a corrupt share bundle")?;
         // The lock can be large, so it is downloaded only if the bundle can be decrypted.
-        block_in_place(|| self.check_decrypts(&bundle))?;
-        let lock_json = download_lock(peer, &bundle.label()).await?;
+        let removals = block_in_place(|| self.lacking_removals(&bundle))?;
+        let lock_json = download_lock(peer, lock_hash, bundle.label().lock_bytes).await?;
+
+        let mut earlier_locks = Vec::new();
+        for removal in removals {
+            let json = download_lock(peer, removal.lock, removal.lock_bytes).await.unwrap_or_default();
+            earlier_locks.extend(block_in_place(|| {
+                Lock::parse(&json).ok().filter(|lock| lock.verify_all_but_wallets().is_ok())
+            }));
+        }
+
         block_in_place(|| {
             let lock = Lock::parse(&lock_json).map_err(|_| "the peer sent a corrupt cluster lock")?;
-            self.adopt(&bundle, &lock)
+            self.adopt(&bundle, &lock, &earlier_locks)
         })
     }
 
-    /// Checks that the secret key from this node's restored backup decrypts `bundle`, an encrypted copy of its key shares.
-    fn check_decrypts(&self, bundle: &ShareBundle) -> Result<(), Failure> {
-        self.with_secret(|opener| {
-            opener.decrypt(bundle)?;
-            Ok(())
-        })
+    /// Decrypts the bundle, and returns the removals in it whose key shares this node lacks.
+    fn lacking_removals(&self, bundle: &ShareBundle) -> Result<Vec<Removal>, Failure> {
+        let content = self.with_secret(|opener| Ok(opener.decrypt(bundle)?))?;
+        Ok(content
+            .removed
+            .into_iter()
+            .map(|(removal, _)| removal)
+            .filter(|removal| self.lacks(removal))
+            .collect())
+    }
+
+    /// The shares of a removal from the restored lock itself are among the node's keystores, and the switch keeps them.
+    fn lacks(&self, removal: &Removal) -> bool {
+        let Context { config, lock, .. } = &*self.context;
+        removal.lock != lock.lock_hash && !RemovedShares::of(&config.data, removal.lock).directory.exists()
     }
 
     /// Decrypts the key shares in `bundle`, and stores them on disk with `next`, the cluster lock that they belong to. This is how a node
@@ -155,7 +175,9 @@ impl CatchUp {
     ///
     /// The node restarts with `next` as soon as the decrypted shares may sign. It then runs the same slashing safety checks as after any
     /// restore.
-    fn adopt(&self, bundle: &ShareBundle, next: &Lock) -> Result<(), Failure> {
+    ///
+    /// `earlier_locks` are the last ones that listed the bundle's removed validators.
+    fn adopt(&self, bundle: &ShareBundle, next: &Lock, earlier_locks: &[Lock]) -> Result<(), Failure> {
         // A bundle from another peer may have been adopted in the meantime.
         if !self.wants_bundle() {
             return Ok(());
@@ -180,6 +202,16 @@ impl CatchUp {
             protection: Protection::Pbkdf2,
             passphrase: self.prepare_directory_and_choose_passphrase()?,
         };
+        for (removal, shares) in content.removed.iter().filter(|(removal, _)| self.lacks(removal)) {
+            let lock = earlier_locks.iter().find(|lock| lock.lock_hash == removal.lock);
+            let removed = RemovedShares::of(&config.data, removal.lock);
+            removed.recover((lock, removal.last_epoch), shares, files.passphrase)?;
+
+            if let Err(error) = removed.lock() {
+                tracing::warn!(topic = "backup", %error, "Recovered the key shares of removed validators without their cluster lock");
+            }
+        }
+
         let addresses = addresses::next_file(config, present, &next.operators()?, content.addresses);
         self.context.lock_rotation().recover(present, &files, addresses.as_deref())?;
         tracing::info!(
@@ -258,13 +290,13 @@ impl CatchUp {
 }
 
 /// Downloads a cluster lock file in chunks, by sending requests to the peer `recipient`. It is the lock for the key shares that this node
-/// is recovering. `label` is the header of the encrypted copy of those shares, and gives the lock's hash and size.
-async fn download_lock(recipient: Recipient<'_>, label: &Label) -> Result<Vec<u8>, Failure> {
+/// is recovering, whose bundle gives its hash and size.
+async fn download_lock(recipient: Recipient<'_>, hash: Root, bytes: usize) -> Result<Vec<u8>, Failure> {
     // The peer's copy of the lock may be formatted differently, so accept up to twice the size given in the bundle's label.
-    let max_bytes = label.lock_bytes.saturating_mul(2);
+    let max_bytes = bytes.saturating_mul(2);
     let mut json = Vec::new();
     while json.len() < max_bytes {
-        let request = Request::Lock { hash: label.generation.lock, offset: json.len() as u64 };
+        let request = Request::Lock { hash, offset: json.len() as u64 };
         let part = recipient
             .send(&request)
             .await

@@ -122,8 +122,10 @@ impl ShareBundles {
     /// `node` needs the cluster lock to use its share bundle (an encrypted copy of its key shares). Returns `None` unless we store such a
     /// bundle of `node` for that lock.
     pub(super) fn lock_part(&self, node: &NodePublicKey, hash: Root, offset: u64) -> Option<Vec<u8>> {
-        let has_bundle_of_lock = self.label(node, hash).is_some();
-        if !has_bundle_of_lock {
+        // A bundle also needs the earlier locks that listed its removed validators.
+        let is_operator_with_bundle =
+            self.locks.summaries().iter().any(|own| self.label(node, own.hash).is_some());
+        if self.label(node, hash).is_none() && !is_operator_with_bundle {
             return None;
         }
         let data = &self.context.config.data;

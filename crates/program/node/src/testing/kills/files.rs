@@ -313,7 +313,10 @@ pub(super) fn read_partial_exits(scene: &Scene) -> u8 {
 
 pub(super) fn open_complete_exits(scene: &Scene) -> Change<'_> {
     let chain = Handle::current().block_on(chain_of(Fork::Fulu, axum::Router::new()));
-    let chain = changed(chain, |config| config.complete_exits = ExitStore::complete(&scene.data));
+    let chain = changed(chain, |config| {
+        config.complete_exits = ExitStore::complete(&scene.data);
+        config.fee_recipients.insert(validator(), eth::Address::ZERO);
+    });
     Box::new(move |number| {
         let exit = SignedVoluntaryExit { message: exit(number), signature: SignatureBytes([9; 96]) };
         Handle::current().block_on(chain.publish_exits(vec![(validator(), exit)]));

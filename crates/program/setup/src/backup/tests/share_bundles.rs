@@ -31,6 +31,7 @@ async fn a_foreign_old_or_damaged_bundle_is_refused_with_its_cause() {
         let content = Content {
             shares: nodes[holder].shares.clone().into(),
             addresses: [("a".to_owned(), vec!["b:1".to_owned()])].into(),
+            removed: Vec::new(),
         };
         content
             .seal(next, Generation::of(next, Some(Epoch(last))), recipients, &nodes[signer].key)

@@ -2,28 +2,27 @@
 
 import { NODE_LEVELS } from "./overview.js";
 import {
-  byId, capital, faint, fill, make, moment, operatorName, percent, second, sentence, sign, state, status, table, timeOf,
+  byId, capital, command, faint, fill, make, moment, operatorName, percent, second, sentence, sign, state, status, table, timeOf,
 } from "./parts.js";
 
 const NODE_STATES = {
   starting: "starting", disconnected: "offline", other_lock: "wrong cluster lock", silent: "not responding", unable: "unable to sign",
   beacon_node_failing: "beacon node failing", not_signing: "not signing",
 };
-const PEER_TROUBLES = { "misses duties": "missing duties", late: "slow" };
 
 const named = (label, operators = []) => operators.length > 0 && ` ${label} ${operatorName(operators.join(", "))}.`;
 const details = (it) => (it.details ?? []).map((text) => make("p.detail", text));
 
 export function showWaiting() {
-  const forThisNode = (command) => (status.node.is_in_fleet ? `${command} --data-dir ${status.node.cluster}` : command);
-  const task = (level, title, lines, command) =>
-    make("div.task", sign(level), make("div", make("strong", title), lines), command && make("code.command", forThisNode(command)));
+  const forThisNode = (typed) => (status.node.is_in_fleet ? `${typed} --data-dir ${status.node.cluster}` : typed);
+  const task = (level, title, lines, typed) =>
+    make("div.task", sign(level), make("div", make("strong", title), lines), typed && command("code.command", forThisNode(typed)));
   const answers = (it) => [`Expires ${moment(it.expires_s)}.`, named("Approved by", it.approved), named("Declined by", it.declined),
     named("Waiting for", it.missing)];
   // This page only reads. The answer goes through the package's settings, which the node's network code cannot write.
   const withoutShell = (it) => it.hash && faint(
     "On DAppNode, verify this hash with the author, then paste the line into the Config tab. To decline, replace approve with decline.",
-    make("code.hash", `approve ${it.hash}`));
+    command("code.hash", `approve ${it.hash}`));
   const change = (it) => task(it.waits_for_me ? "poor" : "open", capital(it.title),
     [faint(`Suggested by ${operatorName(it.author)}: `, sentence(it.state), "."), details(it), faint(answers(it)), it.waits_for_me && withoutShell(it)],
     it.waits_for_me && "phalanx approve");
@@ -69,7 +68,7 @@ export function showOperators() {
       return [who, [state(NODE_LEVELS[node.state] ?? "wrong", NODE_STATES[node.state] ?? node.text), last && faint(`last signed ${second(timeOf(last.slot))}`)], make("td.figure", "–", ofMonth)];
     }
     return [who,
-      [peer.trouble ? state("poor", PEER_TROUBLES[peer.trouble] ?? peer.trouble) : state("good", "online"), peer.ping_ms >= 0 && faint(`ping ${peer.ping_ms} ms`),
+      [peer.trouble === "late" ? state("poor", "slow") : state("good", "online"), peer.ping_ms >= 0 && faint(`ping ${peer.ping_ms} ms`),
         peer.late > 0 && faint(`${percent(peer.late, peer.signed)} late`)],
       make("td.figure", percent(peer.signed, peer.expected), ofMonth)];
   };
@@ -92,7 +91,7 @@ export function showClients() {
     [make("p", node.name), faint(`${node.role}, ${node.clients}`)],
     [state(levelOf(node), node.text), node.slots_behind > 1 && faint(`${node.slots_behind} slots behind`)],
     make("td.figure", node.latency_ms === undefined ? "–" : `${node.latency_ms} ms`),
-  ]))), nodes.own.filter((node) => node.remedy).map((node) => make("p.note", `${node.name} is ${node.text}. ${node.remedy}`)));
+  ]))), nodes.own.filter((node) => node.remedy).map((node) => make("p.note", sentence(`${node.name} is ${node.text}. ${node.remedy}`))));
   const { harm, unknown, lacks_second_client: lacksSecondClient, lines } = nodes.exposure;
   const level = lacksSecondClient ? "wrong" : { wrong_fork: "wrong", stop: "poor", nothing: unknown.length > 0 ? "open" : "good" }[harm];
   fill("exposure", state(level, lines.map((line) => make("p", operatorName(line)))), protocol);

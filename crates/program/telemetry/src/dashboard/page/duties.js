@@ -1,7 +1,7 @@
 // The duties of the last epochs: a cell for each, the time line of one, the missed ones, and two charts.
 
 import {
-  button, byId, faint, fill, icon, make, number, onButton, operatorName, second, state, status, timeOf, withStyle,
+  button, byId, faint, fill, icon, make, number, onButton, operatorName, second, sentence, state, status, timeOf, withStyle,
 } from "./parts.js";
 
 const KINDS = {
@@ -72,6 +72,7 @@ byId("grid").addEventListener("keydown", (event) => {
   event.preventDefault();
   const next = moves[key]();
   next?.focus();
+  next?.scrollIntoView({ block: "nearest", inline: "nearest" });
   next?.click();
 });
 
@@ -102,7 +103,7 @@ function showDuty(duty) {
     duty.outcome === "unknown"
       && make("p", state("none", `${duty.complete === undefined ? "Peers may have signed this duty" : "Signed by the cluster"}. This node could not check the chain.`)),
     absent.length > 0 && faint(absent.length === status.peers.length ? "No node signed." : `No signature from ${absent.join(", ")}`),
-    reasonsOf(duty).map((reason) => faint(reason)));
+    reasonsOf(duty).map((reason) => faint(sentence(reason))));
 }
 
 export function showGrid() {
@@ -148,7 +149,7 @@ function showMissed() {
     if (reason) byReason.set(reason, [...(byReason.get(reason) ?? []), duty]);
   }
   const entry = ([reason, [latest, ...others]]) => make("div.note",
-    state(latest.outcome === "part" ? "poor" : "wrong", nameOf(latest), others.length > 0 && `, and ${number(others.length)} more`), faint(reason));
+    state(latest.outcome === "part" ? "poor" : "wrong", nameOf(latest), others.length > 0 && `, and ${number(others.length)} more`), faint(sentence(reason)));
   fill("missed", byReason.size > 0 ? [...byReason].slice(0, REASONS_MAX).map(entry) : status.duties.length > 0 && make("p.note", state("good", "No missed duties")));
 }
 

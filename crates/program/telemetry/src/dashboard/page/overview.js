@@ -13,7 +13,7 @@ const DAY_S = 86400;
 // A narrower cell of the strip can fall between two pixels, so epochs then share a cell.
 const CELL_PX_MIN = 1.5;
 
-// The strip's cells as text, and the first epoch of the one that the reader has chosen.
+// The strip's cells as text, and an epoch of the one that the reader has chosen.
 let described = [];
 let chosenEpoch = null;
 
@@ -21,8 +21,13 @@ byId("epoch").addEventListener("input", ({ target }) => choose(target.valueAsNum
 byId("epoch").addEventListener("pointermove", ({ target, offsetX }) => choose(Math.floor((described.length * offsetX) / target.clientWidth)));
 
 function choose(position) {
-  const { first, text } = described[position] ?? described.at(-1);
-  chosenEpoch = first;
+  chosenEpoch = (described[position] ?? described.at(-1)).first;
+  showChosen();
+}
+
+function showChosen() {
+  const position = Math.max(0, described.findLastIndex((cell) => cell.first <= chosenEpoch));
+  const { text } = described[position];
   byId("epoch").value = position;
   byId("epoch").ariaValueText = text;
   fill("epoch-details", text);
@@ -145,7 +150,9 @@ export function showStrip() {
   if (byId("strip").clientWidth === 0) return;
 
   const size = Math.ceil((length * CELL_PX_MIN) / byId("strip").clientWidth);
-  described = Array.from({ length: Math.ceil(length / size) }, (_, at) => cellOf(first + at * size, all.slice(at * size, (at + 1) * size)));
+  // A cell begins at a multiple of its size, so that it keeps its epochs as time passes.
+  const cells = Map.groupBy(all, (_, position) => Math.floor((first + position) / size));
+  described = [...cells].map(([cell, counts]) => cellOf(Math.max(cell * size, first), counts));
   fill("strip", described.map(({ shown }) => shown));
   fill("day-legend", make("span", `${duration((length * status.slots_per_epoch * status.slot_ms) / 1000, "hour")} ago`),
     make("span.keys", Object.entries(CELLS).map(([kind, text]) => make("span", make(`i.${kind}`), text))), make("span", "now"));
@@ -153,7 +160,7 @@ export function showStrip() {
   const misses = count(known.filter(([due, included]) => included < due).length, "epoch");
   withAttributes(byId("epoch"), { max: described.length - 1, "aria-label": `Attestations by epoch: ${misses} with a miss` });
   if (chosenEpoch === null) byId("epoch").value = described.length - 1;
-  else choose(Math.max(0, described.findLastIndex((cell) => cell.first <= chosenEpoch)));
+  else showChosen();
 }
 
 export function showOverview() {

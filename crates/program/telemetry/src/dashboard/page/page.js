@@ -7,8 +7,9 @@ import { showBanner, showOverview, showStrip } from "./dashboard/overview.js";
 import { byId, fill, moment, operatorName, second, setStatus, status, timeOf } from "./dashboard/parts.js";
 import { showValidators, validatorsShown } from "./dashboard/validators.js";
 
-// How long a response may take, and an event beyond its slot.
 const TIMEOUT_MS = 6000;
+// The page polls, because a browser has only six connections to a node, and an event stream would hold one for each tab.
+const INTERVAL_MS = 3000;
 
 export function show(received) {
   const isFirst = status === null;
@@ -33,20 +34,13 @@ function showStale(headline, cause, help) {
   fill("beacon", "Beacon nodes");
 }
 
-let events = null;
-let watchdog = null;
+let timer = null;
 let isLoading = false;
-
-function listen() {
-  events?.close();
-  events = new EventSource("status/events");
-  events.addEventListener("change", load);
-  events.addEventListener("error", load);
-}
 
 async function load() {
   if (isLoading) return;
   isLoading = true;
+  clearTimeout(timer);
   const get = (path) => fetch(path, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   try {
     const response = await get("status.json?brief=true");
@@ -58,14 +52,7 @@ async function load() {
     showStale("Node not responding", "", "Check that the node is running and reachable.");
   }
   isLoading = false;
-  // A machine that loses power closes no connection, but a node that lives sends an event in every slot.
-  clearTimeout(watchdog);
-  watchdog = setTimeout(start, (status?.slot_ms ?? 0) + TIMEOUT_MS);
-}
-
-function start() {
-  listen();
-  load();
+  timer = setTimeout(load, INTERVAL_MS);
 }
 
 addEventListener("resize", () => {
@@ -76,5 +63,5 @@ addEventListener("resize", () => {
   showDuties();
 });
 // A browser stops the timers of a page that is not in view, and a phone may have slept for hours.
-document.addEventListener("visibilitychange", () => document.hidden || start());
-start();
+document.addEventListener("visibilitychange", () => document.hidden || load());
+load();

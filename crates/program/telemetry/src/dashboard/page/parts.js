@@ -80,8 +80,12 @@ export const state = (level, ...text) => make(`span.state.${level}`, sign(level)
 export const faint = (...text) => make("p.faint", ...text);
 export const fact = (name, ...value) => make("div", make("dt", name), make("dd", ...value));
 
+// The focus selects a command, so that it can be copied without a mouse.
+export const command = (name, text) => withAttributes(make(name, text), { tabindex: 0 });
+document.addEventListener("focusin", ({ target }) => target.matches("code") && getSelection().selectAllChildren(target));
+
 // A sentence of the node, in which commands stand between backticks.
-export const sentence = (text) => text.split("`").map((part, position) => (position % 2 === 1 ? make("code", part) : part));
+export const sentence = (text) => text.split("`").map((part, position) => (position % 2 === 1 ? command("code", part) : part));
 
 export function table(head, rows) {
   const line = (tag, cells) => make("tr", cells.map((cell) => (cell instanceof HTMLTableCellElement ? cell : make(tag, cell))));
@@ -112,16 +116,19 @@ export function denominated(gwei, layer = 0, scale = gwei) {
   return [new Intl.NumberFormat("en", digits).format(`${Math.trunc(gwei)}e-9`).replace("-", "−"), unit(layer)];
 }
 
-export const amount = (gwei, layer) => denominated(gwei, layer).join("\u00a0");
+export const amount = (gwei, layer, scale) => denominated(gwei, layer, scale).join("\u00a0");
+
+// The scale of a column of amounts.
+export const largest = (amounts) => Math.max(0, ...amounts.map((gwei) => Math.abs(gwei ?? 0)));
 
 // Rounded down, so that only a perfect result reads as 100%.
 export const percent = (part, all, decimals = 1) =>
   (all > 0 ? `${Math.floor((10 ** (decimals + 2) * part) / all) / 10 ** decimals}%`.replace("-", "−") : "–");
 
-// In the largest unit of which there are two, up to `largest`, and rounded down.
-export function duration(seconds, largest = "day") {
+// In the largest unit of which there are two, up to `longest`, and rounded down.
+export function duration(seconds, longest = "day") {
   const units = [[86400, "day"], [3600, "hour"], [60, "minute"]];
-  const [size, name] = units.slice(units.findIndex(([, it]) => it === largest)).find(([it]) => seconds >= 2 * it) ?? [1, "second"];
+  const [size, name] = units.slice(units.findIndex(([, it]) => it === longest)).find(([it]) => seconds >= 2 * it) ?? [1, "second"];
   return count(Math.floor(seconds / size), name);
 }
 
@@ -138,4 +145,5 @@ export const minute = format({ hour: "2-digit", minute: "2-digit" });
 export const second = format({ timeStyle: "medium" });
 export const moment = format({ day: "numeric", month: "short", hour: "2-digit", minute: "2-digit" });
 export const utcDay = format({ day: "numeric", month: "short", timeZone: "UTC" });
+export const dated = format({ day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit" });
 export const timeOf = (slot) => status.genesis_time + (slot * status.slot_ms) / 1000;

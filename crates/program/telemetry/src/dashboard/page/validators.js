@@ -1,7 +1,7 @@
 // The validators: their summary, and the page of them that the node has searched and sorted.
 
 import {
-  amount, button, byId, count, explored, fact, faint, fill, icon, make, moment, number, onButton, percent, state, status, table,
+  amount, button, byId, count, explored, fact, faint, fill, icon, largest, make, moment, number, onButton, percent, state, status, table,
   withAttributes,
 } from "./parts.js";
 
@@ -47,11 +47,9 @@ async function load() {
   const received = await fetch(`validators.json?${query}`, { signal: AbortSignal.timeout(TIMEOUT_MS) })
     .then((response) => (response.ok ? response.json() : null)).catch(() => null);
   if (request !== requests) return;
-  page = received;
-  if (page) return showPage();
+  page = received ?? page;
+  if (received) return showPage();
   loadedFor = "";
-  fill("list");
-  fill("pages");
   fill("found", "Failed to load the validator list. Retrying…");
 }
 
@@ -80,15 +78,16 @@ function detailsOf(it) {
       `${number(it.month.blocks)} of ${count(it.month.blocks + it.month.missed_blocks, "block")}`));
 }
 
-function rowsOf(it) {
+function rowsOf(it, _, all) {
   const isOpen = opened === it.public_key;
   const attributes = { "aria-expanded": isOpen, "aria-label": `Details of validator ${it.index ?? short(it.public_key)}` };
   const row = [
     make("div.who", button(`open-${it.public_key}`, it.public_key, attributes, icon("more")),
       make("strong", it.index === null ? "–" : explored("validator", it.index)), make("span.hex.faint.wide", short(it.public_key))),
     [stageOf(it.stage), nextOf(it)],
-    make("td.figure", amount(it.balance_gwei), it.queued_gwei > 0 && faint(`${amount(it.queued_gwei)} queued`)),
-    make("td.figure.medium", it.month ? amount(it.month.earned_gwei) : "–"),
+    make("td.figure", amount(it.balance_gwei, 0, largest(all.map((other) => other.balance_gwei))),
+      it.queued_gwei > 0 && faint(`${amount(it.queued_gwei)} queued`)),
+    make("td.figure.medium", it.month ? amount(it.month.earned_gwei, 0, largest(all.map((other) => other.month?.earned_gwei))) : "–"),
     make("td.figure.medium", it.month ? percent(it.month.earned_gwei, it.month.possible_gwei) : "–"),
     make("td.wide", address(it.withdrawal_address, it.withdrawal_address && short(it.withdrawal_address))),
     make("td.wide", address(it.fee_recipient, short(it.fee_recipient))),

@@ -1,30 +1,36 @@
-//! `phalanx suggest builders`: creates the new builder list, and the text that an operator reviews before approving it.
+//! A new list of builders.
 
 use anyhow::ensure;
 use cluster::builders::{Builder, BuilderList};
+use reconfiguration::Content;
 use setup::suggestion;
-use store::DataDirectory;
 use store::clock::unix_now;
 
-/// The description, notes and warnings shown to an operator before they approve a new builder list.
-pub(super) struct Review {
-    pub(super) lines: Vec<String>,
-    pub(super) notes: Vec<String>,
-    pub(super) warnings: Vec<String>,
+use crate::arguments::BuilderFlags;
+use crate::command::changes::node::OpenedNode;
+use crate::command::changes::review::{Draft, InFleet, Review};
+
+pub(in crate::command) fn draft(node: &OpenedNode<'_>, named: &BuilderFlags) -> Draft {
+    let builders: Vec<Builder> = named.all().map(|named| named.0.clone()).collect();
+
+    // An agreed empty list is a decision, unlike the empty list with which a cluster begins.
+    let present = node.changes.builders();
+    if present != BuilderList::default() && present.builders == builders {
+        return Draft::Unchanged("Nothing to change: the cluster already has these builders.");
+    }
+
+    // The list with the later timestamp wins.
+    let after_present = store::builders::read_stored(&node.data()).timestamp.saturating_add(1);
+    let list = BuilderList { timestamp: unix_now().max(after_present), builders };
+    Draft::of(Content::Builders(list.clone()), move |node, _| review(node, &list))
 }
 
-/// Creates a new version of the cluster's list of block builders, containing `builders`. Its timestamp is later than that of the list
-/// stored in `data`, so that it counts as the newer version.
-pub(super) fn next_list(data: &DataDirectory, builders: Vec<Builder>) -> BuilderList {
-    let after_present = store::builders::read_stored(data).timestamp.saturating_add(1);
-    BuilderList { timestamp: unix_now().max(after_present), builders }
+pub(super) fn review(node: &OpenedNode<'_>, new: &BuilderList) -> anyhow::Result<Review> {
+    compare(&node.changes.builders(), new)
 }
 
-/// Builds the text that an operator reads before approving the `new` builder list: the differences from `present`, notes on the effects,
-/// and warnings about trusted builders.
-///
 /// Fails if two builders in `new` share a public key but have different trust limits.
-pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result<Review> {
+fn compare(present: &BuilderList, new: &BuilderList) -> anyhow::Result<Review> {
     require_one_trust_for_each_key(new)?;
     let lines = suggestion::builders(present, new);
     let notes = if new.builders.is_empty() {
@@ -37,8 +43,15 @@ pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result
             "If you sign with a validator client, configure the same builders there, because it signs the bid requests.",
         ]
     };
-    let notes = notes.into_iter().map(str::to_owned).collect();
-    Ok(Review { lines, notes, warnings: new.builders.iter().filter_map(suggestion::cost_of_trust).collect() })
+
+    Ok(Review {
+        in_fleet: InFleet::of_lines(&lines),
+        lines,
+        notes: notes.into_iter().map(str::to_owned).collect(),
+        warnings: new.builders.iter().filter_map(suggestion::cost_of_trust).collect(),
+        word: new.builders.iter().any(|builder| builder.trusted_gwei > 0).then_some("trust"),
+        ..Review::default()
+    })
 }
 
 /// Fails if two builders share a public key but have different values of `trusted_gwei`. That value is the largest payment that the cluster
@@ -75,9 +88,9 @@ mod tests {
     #[test]
     fn one_key_cannot_have_two_trusts() {
         let list = |trust| BuilderList { timestamp: 1, builders: vec![builder("a", 5), builder("b", trust)] };
-        assert!(review(&BuilderList::default(), &list(5)).is_ok());
+        assert!(compare(&BuilderList::default(), &list(5)).is_ok());
         assert!(
-            review(&BuilderList::default(), &list(6))
+            compare(&BuilderList::default(), &list(6))
                 .is_err_and(|why| why.to_string().contains("the same trust"))
         );
     }
@@ -90,7 +103,7 @@ mod tests {
             timestamp: 2,
             builders: vec![builder("a", 0), builder("b", 500_000_000), builder("d", 0)],
         };
-        let Review { lines, warnings, .. } = review(&present, &new).expect("it is later");
+        let Review { lines, warnings, .. } = compare(&present, &new).expect("it is later");
         let headings: Vec<_> = lines.iter().filter_map(|text| text.lines().next()).collect();
         assert_eq!(headings, ["a is unchanged:", "b changes:", "d is new:", "c is removed"]);
         let key = "ab".repeat(48);
