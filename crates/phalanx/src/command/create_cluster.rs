@@ -34,7 +34,7 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
     }
     directory::require_free(&arguments.cluster_dir)?;
     let (secrets, keystores, of_full_keys) = validator_secrets(&arguments)?;
-    let passphrase = passphrase_of_shares(&arguments, &keystores, of_full_keys.as_ref())?;
+    let passphrase = passphrase_of_shares(&arguments, of_full_keys.as_ref())?;
     let options = options(&arguments, network)?;
     let mut randomness = randomness();
     let cluster = cluster::create(&options, secrets, &mut randomness)?;
@@ -134,7 +134,6 @@ fn validator_secrets(
 /// Returns the passphrase for the new keystores. Every operator gets it, so it must not open the full keys.
 fn passphrase_of_shares(
     arguments: &CreateCluster,
-    full_keys: &[PathBuf],
     of_full_keys: Option<&Passphrase>,
 ) -> anyhow::Result<Option<Passphrase>> {
     if of_full_keys.is_some()
@@ -149,9 +148,13 @@ fn passphrase_of_shares(
     }
 
     let Some(new) = arguments.keystores.passphrase()? else { return Ok(None) };
-    let beside_keys =
-        full_keys.iter().filter_map(|keystore| Passphrase::read(&keystore.with_extension("txt")).ok());
-    if of_full_keys.cloned().into_iter().chain(beside_keys).any(|known| known.is_same(&new)) {
+    let mut known = Vec::from_iter(of_full_keys.cloned());
+    if let Some(directory) = &arguments.split_keys_dir {
+        let (full_keys, _) = KeystoreDirectory::read(directory, None)?;
+        known.extend(full_keys.with_passwords().filter_map(|keystore| keystore.ok()?.1));
+    }
+
+    if known.iter().any(|known| known.is_same(&new)) {
         bail!(
             Explanation::new(
                 "the passphrase for the key shares also opens your full keys, and every operator would get it"

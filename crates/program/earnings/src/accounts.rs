@@ -316,6 +316,10 @@ impl Clerk<'_> {
                     self.accounts.is_complete = false;
                     continue;
                 };
+                if gwei < 0 && payments.tenures.begins_in(*index, payments.epoch) {
+                    continue;
+                }
+
                 // The penalty is as large as the reward.
                 let totals = Totals {
                     earned_gwei: gwei,

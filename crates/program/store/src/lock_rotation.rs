@@ -35,7 +35,7 @@ use serde::{Deserialize, Serialize};
 
 use self::keystore_index::KeystoreIndex;
 pub use self::old_shares::OldShares;
-pub use self::removed_shares::{Exports, RemovedShares};
+pub use self::removed_shares::{Departure, Exports, RemovedShares};
 use crate::cluster_files::MembershipConfig;
 use crate::directory::{NodeFiles, replace_file, sync_directory, write_node};
 use crate::exits::ExitStore;

@@ -35,6 +35,7 @@ struct Listed<'a> {
 }
 
 fn all(node: &NodeFiles) -> anyhow::Result<Vec<Removal>> {
+    // An unreadable removal may be a validator's latest, so the others do not stand in for it.
     let read = |shares: RemovedShares| {
         let lock = shares.lock()?;
         let validators = shares.validators(&lock)?.into_keys().collect();

@@ -77,7 +77,16 @@ fn removed_shares(
         let directory = ShareDirectory { path, passphrase, key_cache: Some(&key_cache) };
         let (shares, count) = directory.shares_among(&last_lock, |key| !listed.contains(key))?;
 
+        let unlisted = last_lock
+            .validators
+            .iter()
+            .map(|validator| validator.group_key)
+            .filter(|key| !listed.contains(key));
         let removal = Removal {
+            departure: store::lock_rotation::Departure {
+                removals: last_lock.definition.removals(),
+                validators: unlisted.collect(),
+            },
             lock: last_lock.lock_hash,
             lock_bytes: last_lock.to_json().len(),
             last_epoch,

@@ -39,13 +39,15 @@ pub struct Content {
 }
 
 /// Describes the key shares of one removal in a bundle.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removal {
     /// The hash of the last lock that listed the validators. The lock itself is too large for a bundle, and comes from a peer.
     pub lock: Root,
     pub lock_bytes: usize,
     pub last_epoch: Option<Epoch>,
     pub shares: usize,
+    #[serde(flatten)]
+    pub departure: store::lock_rotation::Departure,
 }
 
 /// The JSON that follows the current key shares.
@@ -80,7 +82,10 @@ impl SealedRemovals {
     fn open(self, secret: &RecoverySecret) -> Option<Vec<(Removal, NodeShares)>> {
         let count = self.removals.iter().map(|removal| removal.shares).fold(0, usize::saturating_add);
         let (mut all, ()) = NodeShares::unseal(&self.shares, secret, count)?;
-        self.removals.into_iter().map(|removal| Some((removal, all.take_first(removal.shares)?))).collect()
+        self.removals
+            .into_iter()
+            .map(|removal| all.take_first(removal.shares).map(|shares| (removal, shares)))
+            .collect()
     }
 }
 
@@ -301,14 +306,17 @@ mod tests {
             lock_bytes: 9,
             last_epoch: Some(Epoch(7)),
             shares: count,
+            departure: Default::default(),
         };
 
         let sealed =
             SealedRemovals::seal(vec![(removal(1), shares(0)), (removal(2), shares(1))], &[&recipient]);
         let json =
             serde_json::to_string(&Appendix { removed: sealed, addresses: BTreeMap::new() }).expect("JSON");
-        let first =
-            format!(r#"{{"lock":"0x{}","lock_bytes":9,"last_epoch":"7","shares":{count}}}"#, "01".repeat(32));
+        let first = format!(
+            r#"{{"lock":"0x{}","lock_bytes":9,"last_epoch":"7","shares":{count},"removals":0,"validators":[]}}"#,
+            "01".repeat(32)
+        );
         assert!(json.starts_with(&format!(r#"{{"removed":{{"removals":[{first},"#)), "{json}");
 
         let Appendix { removed, .. } = serde_json::from_str(&json).expect("an appendix");

@@ -9,6 +9,7 @@
 //!     validator_keys/      the keystores of the removed validators only
 //!     last-epoch           no ledger lets the cluster sign for them after this epoch
 //!     exports.json         for whom each validator's share has been exported
+//!     recovered.json       what the lock would say, if the shares came from a share bundle without it
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +34,16 @@ const MAX_EXPORTS_BYTES: usize = 4 << 20;
 
 /// The verification codes of the recipients for whom each validator's share has been exported.
 pub type Exports = BTreeMap<GroupKey, BTreeSet<String>>;
+
+const RECOVERED: &str = "recovered.json";
+
+/// What the switch must know of a removal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Departure {
+    /// The number of removals before this one.
+    pub removals: u32,
+    pub validators: BTreeSet<GroupKey>,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemovedShares {
@@ -127,6 +138,7 @@ impl RemovedShares {
     pub fn recover(
         &self,
         (lock, last_epoch): (Option<&Lock>, Option<Epoch>),
+        departure: &Departure,
         shares: &NodeShares,
         passphrase: Option<&Passphrase>,
     ) -> Result<(), Error> {
@@ -136,8 +148,9 @@ impl RemovedShares {
         make_directory(&draft.keystores())?;
 
         shares.write_keystores(&draft.keystores(), Protection::Pbkdf2, passphrase)?;
-        if let Some(lock) = lock {
-            replace_file(&draft.directory.join(names::LOCK), &lock.to_json(), 0o444)?;
+        match lock {
+            Some(lock) => replace_file(&draft.directory.join(names::LOCK), &lock.to_json(), 0o444)?,
+            None => json_file::write(&draft.directory.join(RECOVERED), departure, 0o644)?,
         }
         if let Some(last_epoch) = last_epoch {
             replace_file(
@@ -211,11 +224,19 @@ impl RemovedShares {
 pub(super) fn recovered_after(data: &DataDirectory, previous: &Lock) -> Result<BTreeSet<GroupKey>, Error> {
     let mut validators = BTreeSet::new();
     for removal in RemovedShares::all(data)? {
-        if let Ok(lock) = removal.lock()
-            && lock.lock_hash != previous.lock_hash
-            && lock.definition.removals() >= previous.definition.removals()
+        let departure = match removal.lock() {
+            Ok(lock) => Departure {
+                removals: lock.definition.removals(),
+                validators: removal.validators(&lock)?.into_keys().collect(),
+            },
+            Err(_) => json_file::read_if_intact(&removal.directory.join(RECOVERED), MAX_EXPORTS_BYTES)
+                .unwrap_or_default(),
+        };
+
+        if removal != RemovedShares::of(data, previous.lock_hash)
+            && departure.removals >= previous.definition.removals()
         {
-            validators.extend(removal.validators(&lock)?.into_keys());
+            validators.extend(departure.validators);
         }
     }
     Ok(validators)

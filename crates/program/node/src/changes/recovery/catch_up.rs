@@ -205,7 +205,7 @@ impl CatchUp {
         for (removal, shares) in content.removed.iter().filter(|(removal, _)| self.lacks(removal)) {
             let lock = earlier_locks.iter().find(|lock| lock.lock_hash == removal.lock);
             let removed = RemovedShares::of(&config.data, removal.lock);
-            removed.recover((lock, removal.last_epoch), shares, files.passphrase)?;
+            removed.recover((lock, removal.last_epoch), &removal.departure, shares, files.passphrase)?;
 
             if let Err(error) = removed.lock() {
                 tracing::warn!(topic = "backup", %error, "Recovered the key shares of removed validators without their cluster lock");
