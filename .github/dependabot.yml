@@ -2,7 +2,7 @@ version: 2
 
 updates:
   - package-ecosystem: cargo
-    directories: [/, /research]
+    directory: /
     schedule:
       interval: weekly
     # A hijacked release is usually withdrawn within days. Security updates do not wait.

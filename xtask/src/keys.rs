@@ -43,6 +43,7 @@ const SECRETS: Rule = Rule {
         ("custody/src/", "holds the key shares"),
         ("bls/src/", "the arithmetic"),
         ("dkg/src/", "the ceremony's mathematics"),
+        ("threshold-xmss/src/", "the mathematics of post-quantum keys"),
         // Commands whose purpose is to handle keys.
         ("cluster/src/lib.rs", "exports what `create cluster` makes"),
         ("cluster/src/create.rs", "`create cluster` splits whole keys"),

@@ -23,7 +23,7 @@ impl Layer {
             ["crates", "core", _] => Some(Layer::Core),
             ["crates", "io", _] => Some(Layer::Io),
             ["crates", "program", _] | ["crates", "phalanx"] => Some(Layer::Program),
-            ["testing" | "research", _] => Some(Layer::Unlinked),
+            ["testing", _] => Some(Layer::Unlinked),
             _ => None,
         }
     }
@@ -31,8 +31,7 @@ impl Layer {
 
 /// Whether a crate must do no I/O.
 pub(crate) fn is_pure(root: &Path, package: &Path) -> bool {
-    let location = location(root, package);
-    location.starts_with("research/") || Layer::of(&location).is_some_and(|layer| layer <= Layer::Core)
+    Layer::of(&location(root, package)).is_some_and(|layer| layer <= Layer::Core)
 }
 
 /// The crates that each crate may use. This is stricter than the layers: it also orders the crates within a layer.
@@ -44,21 +43,25 @@ const ALLOWED: &[(&str, &str)] = &[
     ("error-help", ""),
     ("cluster", "error-help eth bls qbft"),
     ("slashing", "error-help eth bls cluster"),
+    ("threshold-xmss", "eth qbft"),
     ("dkg", "error-help eth bls qbft cluster"),
-    ("reconfiguration", "error-help eth bls qbft cluster dkg slashing"),
+    ("reconfiguration", "error-help eth threshold-xmss bls qbft cluster dkg slashing"),
     ("duty", "eth bls qbft retry cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
-    ("diagnosis", "eth qbft cluster slashing reconfiguration duty wire"),
+    ("diagnosis", "eth threshold-xmss qbft cluster slashing reconfiguration duty wire"),
     ("sandbox", ""),
     ("key-derivation", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
-    ("custody", "error-help eth bls cluster dkg slashing key-derivation"),
+    ("custody", "error-help eth threshold-xmss bls cluster dkg slashing key-derivation"),
     ("https", "error-help retry"),
     ("beacon", "error-help eth bls retry cluster https"),
     ("signer", "error-help eth bls retry cluster duty custody https"),
     ("net", "error-help eth bls qbft retry cluster dkg duty wire https"),
     ("validator-client", "eth bls cluster slashing duty custody beacon"),
-    ("store", "error-help eth bls qbft cluster slashing reconfiguration duty wire custody https signer"),
+    (
+        "store",
+        "error-help eth threshold-xmss bls qbft cluster slashing reconfiguration duty wire custody https signer",
+    ),
     ("earnings", "eth qbft cluster duty diagnosis beacon"),
     // Without `custody`, monitoring cannot order a signature.
     (
@@ -66,30 +69,28 @@ const ALLOWED: &[(&str, &str)] = &[
         "error-help eth bls qbft retry cluster slashing duty wire https beacon net store earnings diagnosis",
     ),
     ("recording", "eth bls qbft cluster slashing duty wire store diagnosis"),
-    ("staking", "error-help eth qbft cluster reconfiguration https beacon store diagnosis"),
+    ("staking", "error-help eth threshold-xmss qbft cluster reconfiguration https beacon store diagnosis"),
     (
         "setup",
-        "error-help eth bls qbft cluster dkg slashing reconfiguration wire custody https beacon signer net store diagnosis staking",
+        "error-help eth threshold-xmss bls qbft cluster dkg slashing reconfiguration wire custody https beacon signer net store diagnosis staking",
     ),
     (
         "node",
-        "error-help eth bls qbft retry cluster dkg slashing reconfiguration duty wire sandbox custody https beacon signer net validator-client store earnings diagnosis telemetry recording staking setup",
+        "error-help eth threshold-xmss bls qbft retry cluster dkg slashing reconfiguration duty wire sandbox custody https beacon signer net validator-client store earnings diagnosis telemetry recording staking setup",
     ),
-    ("mockchain", "eth bls cluster"),
+    ("mockchain", "eth threshold-xmss bls cluster"),
     (
         "devnet",
         "eth bls cluster slashing duty custody https beacon signer validator-client store diagnosis mockchain",
     ),
     (
         "phalanx",
-        "error-help eth bls qbft cluster dkg slashing reconfiguration duty sandbox custody https beacon signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
+        "error-help eth threshold-xmss bls qbft cluster dkg slashing reconfiguration duty sandbox custody https beacon signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
     ),
     ("sim", "eth bls qbft cluster dkg slashing reconfiguration duty wire"),
     // Only the tests of the model use other crates, to compare the two.
     ("model", ""),
     ("fixtures", "eth bls qbft cluster duty wire"),
-    // No crate may use it, because its protocol is unreviewed.
-    ("threshold-xmss", "qbft"),
 ];
 
 /// Dependencies that do I/O, and the protobuf library, which only `wire` may use among these crates.
@@ -163,7 +164,7 @@ mod tests {
 
     fn complaints(crates: &[(&str, &str)]) -> Vec<String> {
         let root = tempfile::tempdir().expect("a directory");
-        for directory in ["testing", "research"].into_iter().chain(crates.iter().map(|(path, _)| *path)) {
+        for directory in ["testing"].into_iter().chain(crates.iter().map(|(path, _)| *path)) {
             std::fs::create_dir_all(root.path().join(directory)).expect("a directory");
         }
         for (path, dependency) in crates {

@@ -101,7 +101,7 @@ fn target(root: &Path) -> PathBuf {
 /// The directories of the crates that the architecture's rules cover.
 fn packages(root: &Path) -> Vec<PathBuf> {
     let mut packages = Vec::new();
-    let mut directories = ["crates", "testing", "research"].map(|directory| root.join(directory)).to_vec();
+    let mut directories = ["crates", "testing"].map(|directory| root.join(directory)).to_vec();
     directories.extend(subdirectories(&root.join("crates")).filter(|path| !is_package(path)));
     for directory in directories {
         packages.extend(subdirectories(&directory).filter(|path| is_package(path)));

@@ -41,7 +41,8 @@ const READS_OTHERS: &[&str] = &[
 const WITH_UNSAFE: &[&str] = &["bls", "sandbox", "custody", "node", "phalanx"];
 
 /// The crates for which `Cargo.toml` switches debug assertions off.
-const WITHOUT_DEBUG_ASSERTIONS: &[&str] = &["reconfiguration", "duty", "eth", "qbft", "sim", "slashing"];
+const WITHOUT_DEBUG_ASSERTIONS: &[&str] =
+    &["reconfiguration", "duty", "eth", "qbft", "sim", "slashing", "threshold-xmss"];
 
 /// Words that no file of the project may contain: marks of unfinished work and paths of one machine.
 fn unwanted() -> Vec<String> {

@@ -23,6 +23,7 @@ mod lido;
 pub(crate) mod manual;
 pub(crate) mod notify;
 mod partials;
+pub(crate) mod pq_keys;
 pub(crate) mod rehearsal;
 pub(crate) mod relay;
 pub(crate) mod replay;

@@ -253,6 +253,7 @@ fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {
         Command::Replay(replay) => command::replay::run(&replay),
         Command::Rehearsal(rehearsal) => command::rehearsal::run(rehearsal),
         Command::Devnet(devnet) => command::devnet::run(*devnet),
+        Command::PqKeys(keys) => command::pq_keys::run(&keys),
         Command::Keys(keys) => command::keys::run(keys, settings),
         Command::Config(Config::Check(check)) => command::config::check(*check, settings),
         Command::Completions { shell } => command::manual::completions(shell),

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 /// Something that tests need from outside the repository.
 #[derive(Clone, Copy, Debug)]
 pub enum Input {
-    /// The directory with the conformance vectors, in `dvspec` and `eip3076`.
+    /// The directory with the conformance vectors, in `dvspec`, `eip3076` and `leanxmss`.
     Vectors,
     SpecificationVectors,
     /// The directory with the Gloas vectors that Lodestar's released types have made.
@@ -50,4 +50,18 @@ pub fn find(input: Input) -> PathBuf {
 pub fn dvspec_suite(name: &str) -> Vec<u8> {
     let path = find(Input::Vectors).join("dvspec").join(name);
     std::fs::read(&path).unwrap_or_else(|why| panic!("{}: {why}", path.display()))
+}
+
+/// The lines of all of the leanXMSS specification's vectors.
+///
+/// # Panics
+/// The vectors are missing.
+pub fn leanxmss_lines() -> Vec<String> {
+    let directory = find(Input::Vectors).join("leanxmss");
+    let files = std::fs::read_dir(&directory).unwrap_or_else(|why| panic!("{}: {why}", directory.display()));
+
+    let suites =
+        files.flatten().map(|file| file.path()).filter(|path| path.extension() == Some("jsonl".as_ref()));
+    let text = String::from_iter(suites.map(|path| std::fs::read_to_string(path).expect("text") + "\n"));
+    text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
 }

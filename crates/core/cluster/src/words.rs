@@ -35,6 +35,15 @@ fn with_decimals(gwei: u64, decimals: usize) -> String {
     format!("{}.{}", gwei / GWEI_PER_ETH, &fraction[..decimals.clamp(1, 9)])
 }
 
+/// Formats a number of bytes in decimal units, such as `1.8 GB`.
+pub fn size(bytes: u64) -> String {
+    if bytes >= 1_000_000_000 {
+        format!("{:.1} GB", bytes as f64 / 1e9)
+    } else {
+        format!("{} MB", bytes.div_ceil(1_000_000))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

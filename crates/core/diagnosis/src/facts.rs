@@ -70,6 +70,8 @@ pub struct Facts {
     pub unchecked: duty::Unchecked,
     /// `None` until the node has listed them.
     pub removed: Option<std::sync::Arc<[crate::removed::RemovedValidator]>>,
+    /// `None` unless the node has post-quantum keys, or is making some.
+    pub pq_keys: Option<std::sync::Arc<crate::pq_keys::PqKeys>>,
 
     /// Whether this node is ready to perform validator duties and, if not, why.
     pub readiness: Readiness,

@@ -10,6 +10,7 @@ mod lido;
 mod own_node;
 mod peers;
 mod permissions;
+mod pq_keys;
 mod proposer_config;
 mod removed;
 mod risks;
@@ -59,6 +60,7 @@ pub(crate) fn problems(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     problems.extend(beacon_nodes::late_heads(facts));
     problems.extend(income::poor_rewards(facts, nodes));
     problems.extend(removed::silent(facts));
+    problems.extend(pq_keys::problems(facts));
     problems.extend(facts.lido.wrong_fees.as_ref().map(of_lido_fees));
     problems.extend(income::broken_trust(facts));
     problems.extend(beacon_nodes::degradations(facts));

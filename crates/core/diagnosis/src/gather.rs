@@ -96,6 +96,7 @@ impl Facts {
                 .last_end()
                 .is_some_and(|end| seconds_between(end, now) < RECOVERY_S),
             removed: observed.removed.clone(),
+            pq_keys: observed.pq_keys.clone(),
             unchecked: observed.holds.unchecked.clone(),
             may_peers_be_checking: (observed.holds.unchecked.are_all && !observed.holds.is_restored)
                 || observed.check_passed_in.is_some_and(|passed| slot.0 <= passed.0 + spec.slots_per_epoch),

@@ -37,6 +37,7 @@ pub mod losses;
 mod nodes;
 pub mod observations;
 mod onsets;
+pub mod pq_keys;
 pub mod probes;
 pub mod protocol;
 mod readiness;

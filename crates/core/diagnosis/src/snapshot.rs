@@ -107,6 +107,7 @@ impl NodeStatus {
             backup_due: facts.backup_need.map(|need| backup_advice(need).sentences()),
             old_shares: observed.old_shares.clone(),
             removed_validators: observed.removed.as_deref().unwrap_or_default().to_vec(),
+            pq_keys: observed.pq_keys.as_deref().cloned(),
             recovery: observed.recovery.clone(),
             promise_broken_by: facts.broken_trust.map(|broken| broken.builder),
             peers,
@@ -197,6 +198,7 @@ fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, sl
             peer.is_able = report.is_able.filter(|_| peer.is_connected);
             peer.has_backup = report.has_backup;
             peer.moves_validators = report.moves_validators;
+            peer.makes_pq_keys = report.makes_pq_keys;
             peer.builder_api = Some(report.builder_api);
         }
         peers.push(peer);

@@ -48,6 +48,8 @@ pub struct NodeStatus {
     /// The removed validators of which this node has key shares.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removed_validators: Vec<crate::removed::RemovedValidator>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pq_keys: Option<crate::pq_keys::PqKeys>,
     /// A message about the encrypted copy of this node's key shares that its peers store for recovery. The message normally lists those
     /// peers. After a restore from a backup, it shows the progress of fetching the copy.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -236,6 +238,8 @@ pub struct Peer {
     /// Whether the peer has reported that its software can remove validators and import existing ones.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub moves_validators: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub makes_pq_keys: bool,
     /// The peer's `--builder-api` setting, once it has reported it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub builder_api: Option<bool>,

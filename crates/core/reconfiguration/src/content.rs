@@ -80,6 +80,8 @@ pub enum Content {
         /// The new threshold. If `None`, the threshold is the quorum size for the remaining operators.
         threshold: Option<u8>,
     },
+    /// Makes post-quantum keys. The keepers do the work, and each node sends an empty list of signatures when its keys are complete.
+    PqKeys(threshold_xmss::Plan),
 }
 
 /// Validators that get the same fee recipient and gas limit.
@@ -155,7 +157,11 @@ impl Content {
     pub fn changes_lock(&self) -> bool {
         !matches!(
             self,
-            Content::Fees { .. } | Content::Exit { .. } | Content::ExitFiles { .. } | Content::Builders(_)
+            Content::Fees { .. }
+                | Content::Exit { .. }
+                | Content::ExitFiles { .. }
+                | Content::Builders(_)
+                | Content::PqKeys(_)
         )
     }
 
@@ -274,7 +280,8 @@ impl Content {
             Content::Fees { .. }
             | Content::Exit { .. }
             | Content::ExitFiles { .. }
-            | Content::Builders(_) => return Ok(None),
+            | Content::Builders(_)
+            | Content::PqKeys(_) => return Ok(None),
             Content::Validators(groups) => dkg::Change::AddValidators(new_addresses(groups)?),
             Content::ImportValidators(import) => import.change(),
             Content::RemoveValidators(positions) => {
@@ -309,8 +316,8 @@ impl Content {
 
     /// Validates this cluster change, and returns who has to approve it. `created` is when it was suggested, in Unix seconds.
     ///
-    /// A change with a key ceremony needs the approval of every operator who contributes key shares to the ceremony. Any other change needs
-    /// the approval of a threshold of the operators.
+    /// A change with a key ceremony needs the approval of every operator who contributes key shares to the ceremony. Post-quantum keys need
+    /// everybody's, and any other change needs the approval of a threshold of the operators.
     ///
     /// # Errors
     /// The change is impossible for this lock, or exceeds a limit.
@@ -321,12 +328,14 @@ impl Content {
         if let Some((_, dealers)) = self.check_ceremony(lock)? {
             return Ok(Needed { count: dealers.len(), operators: dealers.into_iter().collect() });
         }
-        match self {
-            Content::Builders(list) => check_builders(list, created)?,
-            _ => self.check_fees_or_exits(lock, created)?,
-        }
-        let operators = (0..=u8::MAX).map(PeerIndex).take(lock.definition.operators.len()).collect();
-        Ok(Needed { operators, count: lock.definition.threshold as usize })
+
+        let (all, threshold) = (lock.definition.operators.len(), lock.definition.threshold as usize);
+        let count = match self {
+            Content::Builders(list) => check_builders(list, created).map(|()| threshold),
+            Content::PqKeys(plan) => plan.check(all).map(|()| all).map_err(impossible),
+            _ => self.check_fees_or_exits(lock, created).map(|()| threshold),
+        }?;
+        Ok(Needed { operators: (0..=u8::MAX).map(PeerIndex).take(all).collect(), count })
     }
 
     /// Checks a suggested fee change or exit. `created` is the time of the suggestion, in Unix seconds.
@@ -381,6 +390,9 @@ impl Content {
             (Content::Builders(own), Content::Builders(others)) => own.builders == others.builders,
             (Content::ImportValidators(own), Content::ImportValidators(others)) => {
                 (own.dealer, &own.validators) == (others.dealer, &others.validators)
+            }
+            (Content::PqKeys(own), Content::PqKeys(others)) => {
+                *own == threshold_xmss::Plan { vrf_first_slot: own.vrf_first_slot, ..others.clone() }
             }
             _ => self == other,
         }

@@ -34,6 +34,7 @@ impl InEffect {
             | Content::Validators(_)
             | Content::ImportValidators(_)
             | Content::RemoveValidators(_)
+            | Content::PqKeys(_)
             | Content::NewShares
             | Content::ReplaceOperator { .. }
             | Content::AddOperators(_)

@@ -17,6 +17,7 @@ impl Content {
             Content::Validators(_) => "add validators",
             Content::ImportValidators(_) => "import existing validators",
             Content::RemoveValidators(_) => "remove validators",
+            Content::PqKeys(_) => "make post-quantum keys",
             Content::NewShares => "reshare the keys",
             Content::ReplaceOperator { .. } => "replace an operator",
             Content::AddOperators(_) => "add operators",
@@ -41,6 +42,9 @@ impl Content {
                 format!("import {}", count(import.validators.len(), "existing validator"))
             }
             Content::RemoveValidators(positions) => format!("remove {}", count(positions.len(), "validator")),
+            Content::PqKeys(plan) => {
+                format!("make post-quantum keys for {}", count(plan.validators.len(), "validator"))
+            }
             Content::NewShares => "reshare the validator keys".to_owned(),
             Content::ReplaceOperator { leaving, .. } => format!("replace {}", roster.name(*leaving)),
             Content::AddOperators(joining) => format!("add {}", count(joining.len(), "operator")),
@@ -62,6 +66,9 @@ impl Entry {
             }
             State::Agreed if self.content().recipient().is_some() => {
                 "approved, waiting for its author to collect the files".to_owned()
+            }
+            State::Agreed if matches!(self.content(), Content::PqKeys(_)) => {
+                "approved, in progress: see `phalanx pq-keys`".to_owned()
             }
             State::Agreed => "approved, in progress".to_owned(),
             State::Done => "completed".to_owned(),

@@ -57,6 +57,7 @@ pub fn peer_info_sample() -> Vec<u8> {
         latest_fork: Some(8),
         repaired_slot: None,
         moves_validators: false,
+        makes_pq_keys: false,
         ability: Some(crate::charon::Ability::Signs),
         sole_relays: Vec::new(),
         release: "0.8.0".to_owned(),

@@ -11,6 +11,7 @@
 //!   ledger. Exits, registrations and deposits need the operator's `Consent`. Other duty messages need neither.
 //! - A `KeyCeremony` makes new key shares. Until the shares exist, the ceremony's inputs are kept in an encrypted `CeremonyJournal`. The
 //!   `handover` module lets a ceremony set the last epoch in which the old shares may sign.
+//! - `pq_keys` stores the seeds and the stock of post-quantum keys, and runs their ceremonies.
 //! - `NodeShares` lets other crates move key shares between ceremonies, keystores and encrypted backups without seeing the secrets.
 //!
 //! **Never here:** this crate opens no socket and performs no duty. The slashing rules are in `slashing`, and the signature arithmetic is
@@ -54,6 +55,7 @@ mod node_shares;
 mod order;
 mod owner;
 mod permit;
+pub mod pq_keys;
 pub mod request;
 mod share_export;
 mod shares;

@@ -88,6 +88,16 @@ pub(crate) enum Suggest {
         #[command(flatten)]
         common: SuggestFlags,
     },
+    /// Make the post-quantum keys that validators need from the Izar fork on
+    ///
+    /// Every operator approves, and then compares a verification code with `phalanx pq-keys`. The cluster keeps earning meanwhile. The
+    /// owner registers the finished keys with `phalanx validators register`.
+    PqKeys {
+        #[command(flatten)]
+        keys: super::PqPlanFlags,
+        #[command(flatten)]
+        common: SuggestFlags,
+    },
     /// Reshare: generate new key shares for the same operators, for example after a leak
     NewShares(SuggestFlags),
     /// Replace an operator

@@ -7,7 +7,7 @@ use super::Arguments;
 /// The help's command groups, as a heading and its commands. The commands that a staker needs come first.
 const GROUPS: [(&str, &str); 7] = [
     ("Set up and monitor your node", "up status check deposit validators report backup restore notify"),
-    ("Change the cluster", "suggest approve decline retract changes"),
+    ("Change the cluster", "suggest approve decline retract changes pq-keys"),
     ("Practise without real funds", "rehearsal devnet"),
     ("Manage many clusters", "fleet"),
     ("Manual, Charon-style workflow", "run create dkg edit exit fee-recipient cluster enr relay"),
@@ -40,6 +40,7 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("suggest exit-files", "validators no-wait yes data-dir", "/srv/ejector/messages"),
     ("suggest validators", "withdrawal-address fee-recipient-address yes data-dir", "2"),
     ("suggest remove-validators", "validators withdrawn yes data-dir", "--withdrawn"),
+    ("suggest pq-keys", "dealer validators size yes data-dir", "--dealer"),
     ("suggest new-shares", "yes data-dir", "--data-dir node0"),
     ("suggest replace-operator", "no-wait invitation-validity data-dir", "2"),
     ("suggest add-operator", "no-wait invitation-validity data-dir", "--no-wait"),
@@ -95,6 +96,8 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("keys drop-removed", "validators data-dir yes", "--validators 0x…"),
     ("keys new-recipient", "", "owner.key"),
     ("keys export", "validators recipient-file data-dir yes", "anna.shares --validators 0x… --recipient-file owner.key.pub"),
+    ("pq-keys list", "json data-dir", "--json"),
+    ("pq-keys confirm", "data-dir", "3f9a6-1c277-d0b41-e5a90-c4d18-77e02-b6f3a-90c5e"),
     ("cluster show", "data-dir json", "cluster-definition.json"),
     ("cluster verify", "data-dir execution-client-rpc-endpoint", "cluster-lock.json"),
     ("cluster sign", "wallet-key-file signature", "cluster-definition.json --wallet-key-file wallet.key"),
@@ -111,6 +114,7 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("validators consolidate", "into stake-goes-to json execution-client-rpc-endpoint data-dir", "41 42 --into 1234567"),
     ("validators withdraw", "amount json execution-client-rpc-endpoint data-dir", "1234567 --amount 1.5"),
     ("validators exit", "json execution-client-rpc-endpoint data-dir", "1234567"),
+    ("validators register", "into max-balance safe json execution-client-rpc-endpoint data-dir", "1234567"),
     ("exit sign", "validator-index validator-public-key all exit-epoch output-dir data-dir",
         "--validator-index 1234567 --exit-epoch 310000"),
     ("exit broadcast", "from from-dir dry-run data-dir beacon-node-endpoints", "--from-dir signed-exits"),

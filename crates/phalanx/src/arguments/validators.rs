@@ -28,6 +28,11 @@ pub(crate) enum Validators {
     ///
     /// Use this if the cluster can no longer sign. On a working cluster, use `phalanx suggest exit`, which costs no gas.
     Exit(Box<ForWallet>),
+    /// Print a transaction to register validators' post-quantum keys for the Izar fork
+    ///
+    /// Make the keys with `phalanx suggest pq-keys` first. With --into, the validators need no keys: at the fork, they exit, and their
+    /// stake moves to a validator that has registered one.
+    Register(Box<ValidatorsRegister>),
 }
 
 /// Flags of `phalanx validators list`.
@@ -51,7 +56,7 @@ pub(crate) struct ForWallet {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Execution client RPC URL, used to look up the request fee
+    /// Execution client RPC URL, used to check the contract and its fee
     #[arg(long, env = "PHALANX_EXECUTION_CLIENT_RPC_ENDPOINT", value_name = "URL")]
     pub(crate) execution_client_rpc_endpoint: Option<Secret<Url>>,
     #[command(flatten)]
@@ -92,6 +97,22 @@ pub(crate) struct ValidatorsWithdraw {
     /// ETH to withdraw from each validator
     #[arg(long, value_name = "ETH")]
     pub(crate) amount: Eth,
+    #[command(flatten)]
+    pub(crate) wallet: ForWallet,
+}
+
+/// Flags of `phalanx validators register`.
+#[derive(Debug, Args)]
+pub(crate) struct ValidatorsRegister {
+    /// Consolidate the validators into this registered one at the fork
+    #[arg(long, value_parser = validator, value_name = "VALIDATOR")]
+    pub(crate) into: Option<Named>,
+    /// The balance above which rewards are paid out after Izar, 32 to 8192. It also limits consolidations [default: unchanged]
+    #[arg(long, value_name = "ETH", value_parser = clap::value_parser!(u16).range(32..=8_192), conflicts_with = "into")]
+    pub(crate) max_balance: Option<u16>,
+    /// Also write the transactions to this new file, for the Transaction Builder of a Safe
+    #[arg(long, value_name = "FILE")]
+    pub(crate) safe: Option<super::values::PathToWrite>,
     #[command(flatten)]
     pub(crate) wallet: ForWallet,
 }

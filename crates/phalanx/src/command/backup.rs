@@ -142,6 +142,13 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
             "failed to record the backup, so the node will keep reminding you to make one: {error}"
         ));
     }
+    for directory in &collected.pq_keys {
+        if let Err(error) = directory.note_backup() {
+            terminal::warning(&format!(
+                "failed to record the backup of post-quantum keys, so they cannot be registered: {error}"
+            ));
+        }
+    }
     warn_of_gaps(&collected, has_remote_signer);
     json::set_result(BackedUp {
         file: path.to_string_lossy().into_owned(),

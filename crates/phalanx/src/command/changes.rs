@@ -42,7 +42,7 @@ pub(super) use suggested_exits::{SuggestedExit, suggested_exits};
 use self::consent::ConsentFlags;
 use self::kinds::import::OpenedKeys;
 use self::kinds::new_validators::Addresses;
-use self::kinds::{builders, exit, fees, import, new_validators, removal, resharing};
+use self::kinds::{builders, exit, fees, import, new_validators, pq_keys, removal, resharing};
 use self::outcome::Outcome;
 use crate::arguments::{InviteFlags, Suggest, SuggestFlags};
 use crate::terminal;
@@ -73,6 +73,7 @@ pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<ExitCode> {
         Suggest::RemoveValidators { validators, common, .. } => {
             propose(common, |node| removal::draft(node, validators))
         }
+        Suggest::PqKeys { keys, common } => propose(common, |node| pq_keys::draft(node, keys)),
         Suggest::NewShares(common) => propose(common, |_| Ok(resharing::draft())),
         Suggest::RemoveOperator { leaving, helping, common } => {
             propose(common, |node| resharing::draft_without(node, leaving, helping, common.yes))

@@ -38,6 +38,8 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     };
     start_log(&terminal_log(&common.log))?;
     store::lock_rotation::LockRotation::of(&common.node.data()).require_no_change_under_way()?;
+    store::pq_keys::require_none(&common.node.data(), "`edit` would leave them behind")
+        .map_err(|why| why.help("`phalanx suggest` can add validators and reshare, and keeps them"))?;
     // The node of the new directory would sign without that check. A ceremony that has begun must be able to end. The journal of
     // another ceremony is refused when it is opened, but an empty file would become this one's.
     let is_begun = journal(common).metadata().is_ok_and(|journal| journal.len() > 0);

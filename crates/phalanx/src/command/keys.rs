@@ -63,6 +63,7 @@ fn protect(
             // Convert the keystores of previous locks first. If the command is interrupted, the current keystores still have the old
             // passphrase, so the operator can rerun the same command.
             if settings.is_own_keystores(from) {
+                convert_pq_keys(place, old.as_ref(), new.as_ref())?;
                 convert_old_keystores(place, old.as_ref(), new.as_ref())?;
             }
             let count = convert(from, old.as_ref(), new.as_ref())?;
@@ -75,6 +76,23 @@ fn protect(
     };
     print_result(place, count, new.as_ref())?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The running keeper would store an unfinished ceremony's seeds under the old passphrase again.
+fn convert_pq_keys(
+    place: &KeysPlace,
+    old: Option<&Passphrase>,
+    new: Option<&Passphrase>,
+) -> anyhow::Result<()> {
+    let records = store::pq_keys::records(&place.node.data())?;
+    anyhow::ensure!(
+        records.iter().all(|(_, record)| record.outcome != threshold_xmss::Outcome::Unfinished),
+        crate::errors::Busy(
+            Explanation::new("nothing was changed: this node is making post-quantum keys")
+                .help("Run this command again when `phalanx pq-keys` shows them as complete")
+        )
+    );
+    Ok(records.iter().try_for_each(|(directory, _)| directory.convert(old, new))?)
 }
 
 /// Returns the error hint for a failure to re-encrypt `directory`, which holds old keystores from before a cluster change.

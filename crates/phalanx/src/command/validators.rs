@@ -1,6 +1,7 @@
 //! `phalanx validators`: shows the validators' status, and builds unsigned transactions for their owner's wallet.
 
 mod list;
+mod register;
 mod wallet;
 
 use std::process::ExitCode;
@@ -19,6 +20,7 @@ pub(crate) fn run(command: Validators) -> anyhow::Result<ExitCode> {
         }
         Validators::Withdraw(it) => wallet::print(&it.wallet, Action::Withdraw(it.amount.0), None),
         Validators::Exit(it) => wallet::print(&it, Action::Exit, None),
+        Validators::Register(arguments) => register::print(&arguments),
     }?;
     Ok(ExitCode::SUCCESS)
 }

@@ -11,18 +11,21 @@ use super::{Origin, Setting, Settings};
 use crate::arguments::values::path::at_home;
 
 impl Settings {
-    /// Expands `phalanx validators` without a subcommand to `phalanx validators list`. Help requests are left alone, so that they show all
-    /// subcommands.
+    /// Expands `phalanx validators` and `phalanx pq-keys` without a subcommand to their `list`. Help requests are left alone, so that
+    /// they show all subcommands.
     pub(super) fn with_default_command(&self, mut words: Vec<OsString>) -> Vec<OsString> {
         let first = words.iter().skip(1).position(|word| self.program.find_subcommand(word).is_some());
-        let Some(after) = first.map(|at| at + 2).filter(|after| words[after - 1] == "validators") else {
+        let Some(after) = first
+            .map(|at| at + 2)
+            .filter(|after| ["validators", "pq-keys"].iter().any(|name| words[after - 1] == *name))
+        else {
             return words;
         };
         let is_own = |word: &OsString| {
             ["-h", "--help", "help"].iter().any(|help| word == help)
                 || self
                     .program
-                    .find_subcommand("validators")
+                    .find_subcommand(&words[after - 1])
                     .is_some_and(|it| it.find_subcommand(word).is_some())
         };
         let has_only_flags = words.get(after).is_none_or(|next| next.as_bytes().starts_with(b"-"));

@@ -2,7 +2,7 @@
 
 use crate::program::{phalanx, run};
 
-pub(crate) const COMMANDS: [&[&str]; 70] = [
+pub(crate) const COMMANDS: [&[&str]; 74] = [
     &["backup"],
     &["restore"],
     &["up"],
@@ -20,6 +20,10 @@ pub(crate) const COMMANDS: [&[&str]; 70] = [
     &["decline"],
     &["retract"],
     &["changes"],
+    &["suggest", "pq-keys"],
+    &["pq-keys", "list"],
+    &["pq-keys", "confirm"],
+    &["validators", "register"],
     &["dkg"],
     &["edit", "add-validators"],
     &["edit", "reshare"],

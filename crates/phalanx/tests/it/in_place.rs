@@ -7,6 +7,7 @@ mod exit_files;
 mod first_day;
 mod fleet;
 mod import;
+mod pq_keys;
 mod removal;
 mod restored;
 mod scripted;

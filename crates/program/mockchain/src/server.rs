@@ -122,6 +122,7 @@ fn state_routes() -> Router<Served> {
         .route("/eth/v1/beacon/states/{id}/pending_deposits", get(deposits::pending))
         .route("/eth/v1/beacon/states/{id}/pending_partial_withdrawals", get(deposits::withdrawals))
         .route("/eth/v1/beacon/states/{id}/pending_consolidations", get(deposits::consolidations))
+        .route("/eth/v1/beacon/states/{id}/validator_pq_registrations", get(deposits::pq_registrations))
         .route("/eth/v1/beacon/rewards/attestations/{epoch}", post(rewards::attestations))
         .route("/eth/v1/beacon/rewards/blocks/{id}", get(rewards::block))
         .route("/eth/v1/beacon/rewards/sync_committee/{id}", post(rewards::sync_committee))

@@ -1,9 +1,10 @@
-//! Decodes the wallet transactions that affect the beacon chain: deposits, withdrawal requests (EIP-7002) and consolidation requests
-//! (EIP-7251).
+//! Decodes the wallet transactions that affect the beacon chain: deposits, withdrawal requests (EIP-7002), consolidation requests
+//! (EIP-7251) and post-quantum registrations (EIP-8483).
 
 use cluster::network::REHEARSAL;
 use eth::{Address, Container, DepositData, Hash32, PublicKeyBytes, SignatureBytes};
 use serde::{Deserialize, Serialize};
+use threshold_xmss::{Key, PublicKey, VrfRoot, registration};
 
 use crate::constants::GWEI_PER_ETH;
 use crate::rejection::Rejection;
@@ -39,6 +40,12 @@ pub(crate) enum Call {
         source: PublicKeyBytes,
         target: PublicKeyBytes,
     },
+    PqRegistration {
+        from: Address,
+        validator: PublicKeyBytes,
+        pq_data: [u8; 80],
+        sweep_threshold: u16,
+    },
 }
 
 impl Transaction {
@@ -52,6 +59,10 @@ impl Transaction {
     fn decode(&self) -> Option<Call> {
         let (data, wei) = (const_hex::decode(&self.data).ok()?, self.value_wei.parse::<u128>().ok()?);
         let key = |bytes: &[u8]| bytes.try_into().ok().map(PublicKeyBytes);
+        if self.to == registration::CONTRACT {
+            return pq_registration(self.from?, &data).filter(|_| wei == 0);
+        }
+
         let (first, rest) = data.split_at_checked(48).filter(|_| wei > 0)?;
         let (from, first) = (self.from.unwrap_or_default(), key(first)?);
         match self.to.to_string().as_str() {
@@ -65,6 +76,27 @@ impl Transaction {
             _ => None,
         }
     }
+}
+
+/// Does what the registration contract of EIP-8483 does.
+fn pq_registration(from: Address, data: &[u8]) -> Option<Call> {
+    let (validator, rest) = data.split_first_chunk()?;
+    let (pq_data, rest) = rest.split_first_chunk::<80>()?;
+    let call = |sweep_threshold| Call::PqRegistration {
+        from,
+        validator: PublicKeyBytes(*validator),
+        pq_data: *pq_data,
+        sweep_threshold,
+    };
+
+    if pq_data[..32] == [0; 32] {
+        return rest.is_empty().then(|| call(0));
+    }
+
+    let (threshold, proof) = rest.split_first_chunk()?;
+    let (public_key, vrf_root) = (PublicKey(*pq_data.first_chunk()?), VrfRoot(*pq_data.last_chunk()?));
+    let key = Key { validator: PublicKeyBytes(*validator), public_key, vrf_root, proof: proof.to_vec() };
+    registration::register(&key, REHEARSAL.chain_id, 0).map(|_| call(u16::from_be_bytes(*threshold)))
 }
 
 /// Returns the fee in Wei for one withdrawal request (EIP-7002) or consolidation request (EIP-7251). Returns `None` if `contract` is not

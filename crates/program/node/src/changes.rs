@@ -16,6 +16,7 @@
 //! | `replacement_proofs` | stores the operators' signed proofs that a cluster lock was replaced |
 //! | `recovery` | exchanges those proofs and encrypted key share backups, even with nodes on a different cluster lock |
 //! | `addresses` | keeps the peers' network addresses when operators are renumbered |
+//! | `pq_keys` | carries the keepers' messages about post-quantum keys, and watches their registration |
 //! | `report` | logs the progress of changes, and shows it in `phalanx status` |
 //!
 //! The approval rules are in the crate `reconfiguration`. Storage is in `store::changes` and `store::lock_rotation`.
@@ -29,6 +30,7 @@ mod exchange;
 mod invitations;
 mod lifecycle;
 mod locks;
+mod pq_keys;
 mod recovery;
 mod replacement_proofs;
 mod report;
@@ -53,6 +55,7 @@ use tokio::task::block_in_place;
 use self::ceremony::{Ceremony, Ended};
 pub(crate) use self::context::Context;
 use self::exchange::Exchange;
+use self::pq_keys::PqKeys;
 use self::recovery::RecoveryProtocol;
 pub(crate) use self::replacement_proofs::KnownProofs;
 use self::report::Report;
@@ -78,7 +81,7 @@ pub(crate) fn tasks(
     context: Context,
     brake: watch::Receiver<BrakeRecord>,
     engine: mpsc::Sender<Input>,
-) -> [(&'static str, BoxFuture<'static, ()>); 5] {
+) -> [(&'static str, BoxFuture<'static, ()>); 6] {
     let (files, watching) = DirectoryWatch::start(
         context.keeper.clone(),
         Duration::from_millis(context.spec.slot_duration_ms) / 2,
@@ -87,6 +90,8 @@ pub(crate) fn tasks(
 
     let context = Arc::new(context);
     let recovery_context = Arc::clone(&context);
+    let pq_keys = Arc::new(PqKeys::default());
+    let pq_keys_task = pq_keys::run(Arc::clone(&context), Arc::clone(&pq_keys));
     // Three of the tasks share the state of the recovery protocol, which is read from the disk only once.
     let opened_recovery =
         async move { Arc::new(block_in_place(|| RecoveryProtocol::open(recovery_context))) }.shared();
@@ -101,7 +106,7 @@ pub(crate) fn tasks(
         ),
         (
             "the suggested changes task",
-            opened_recovery.clone().then(|protocol| follow_suggestions(protocol, files)).boxed(),
+            opened_recovery.clone().then(|protocol| follow_suggestions(protocol, files, pq_keys)).boxed(),
         ),
         (
             // This task exchanges two things with peers: encrypted backups of key shares, and proofs that a lock was replaced.
@@ -111,6 +116,7 @@ pub(crate) fn tasks(
             PROOF_AND_BACKUP_EXCHANGE_TASK,
             opened_recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
+        ("the post-quantum keys task", pq_keys_task.boxed()),
         ("the directory watch task", watching.boxed()),
         ("the invitation task", invitations::serve(context).map(|never| match never {}).boxed()),
     ]
@@ -118,12 +124,16 @@ pub(crate) fn tasks(
 
 /// Syncs the cluster changes that operators have suggested with the peers, and executes the approved ones. Runs as long as the node does.
 /// After an error, it reloads its state from disk and starts over.
-async fn follow_suggestions(recovery: Arc<RecoveryProtocol>, mut files: DirectoryWatch) {
+async fn follow_suggestions(
+    recovery: Arc<RecoveryProtocol>,
+    mut files: DirectoryWatch,
+    pq_keys: Arc<PqKeys>,
+) {
     let mut report = Report::new(Arc::clone(&recovery.context));
     loop {
         // After an error, the suggestion pool is reloaded from disk. This drops any unsaved signed message, so such a message never reaches
         // a peer.
-        let Err(error) = run(&recovery, &mut report, &mut files).await;
+        let Err(error) = run(&recovery, &mut report, &mut files, &pq_keys).await;
         report.log_failure(&error.to_string());
         tokio::time::sleep(RETRY).await;
     }
@@ -135,6 +145,7 @@ async fn run(
     recovery: &RecoveryProtocol,
     report: &mut Report,
     files: &mut DirectoryWatch,
+    pq_keys: &PqKeys,
 ) -> Result<std::convert::Infallible, crate::Error> {
     let context = &recovery.context;
     let data = &context.config.data;
@@ -146,6 +157,7 @@ async fn run(
         recorded: BTreeSet::new(),
         failed_records: BTreeSet::new(),
         recovery,
+        pq_keys,
     };
     let mut exchange = Exchange::start(context).await?;
     let mut tick = store::ticks::now();
@@ -157,6 +169,7 @@ async fn run(
                 if files.should_read() || has_work || changes.is_active() {
                     block_in_place(|| {
                         has_work = !changes.start_due_actions()? || changes.is_active();
+                        pq_keys.follow(&changes.stored.pool, unix_now());
                         context.proofs.add_reports_from(&changes.stored.pool);
                         builders::follow_peers(context, exchange.builder_reports())?;
                         report.show(&changes.stored.pool, changes.progress());
@@ -191,6 +204,7 @@ struct Changes<'a> {
     /// the failure is logged only once per request.
     failed_records: BTreeSet<Id>,
     recovery: &'a RecoveryProtocol,
+    pq_keys: &'a PqKeys,
 }
 
 impl Changes<'_> {
@@ -300,7 +314,10 @@ impl Changes<'_> {
     /// background.
     fn start(&mut self, action: Action, now: u64) -> Result<(), store::Error> {
         match action {
-            Action::Release(id) => self.release_signatures(id, now)?,
+            Action::Release(id) => match self.stored.pool.entry(id).map(reconfiguration::Entry::content) {
+                Some(Content::PqKeys(_)) => self.report_pq_keys(id, now)?,
+                _ => self.release_signatures(id, now)?,
+            },
             Action::Combine(id) => self.apply_change(id)?,
             Action::Begin(id) => self.begin_ceremony(id)?,
             Action::CallOff(_) => self.ceremony.call_off(),
@@ -312,6 +329,18 @@ impl Changes<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Tells the peers how the keeper's ceremony has ended, once it has.
+    fn report_pq_keys(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
+        match self.pq_keys.stage(id) {
+            Some(threshold_xmss::Stage::Complete) => self.release_signatures(id, now),
+            Some(threshold_xmss::Stage::Failed(_)) => {
+                let message = self.stored.pool.fail(id, now).ok();
+                self.store(message)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Sends the peers this operator's partial signatures on the exits or validator registrations in the cluster change `id`. `phalanx
@@ -342,6 +371,9 @@ impl Changes<'_> {
             if *list != self.recovery.context.chain.config.builders.list() {
                 return self.stored.close_overtaken(id);
             }
+            return self.stored.finish(id);
+        }
+        if let Content::PqKeys(_) = entry.content() {
             return self.stored.finish(id);
         }
         self.combining.start(entry);

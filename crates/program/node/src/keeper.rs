@@ -20,6 +20,7 @@ mod files;
 pub(crate) mod keystores;
 pub(crate) mod link;
 pub(crate) mod openness;
+mod pq_keys;
 pub(crate) mod proposer_config;
 pub(crate) mod protection;
 mod removed;
@@ -86,12 +87,14 @@ pub(crate) struct Keeper {
     /// that decrypts all keystores and uses a lot of memory.
     sealing: tokio::sync::Mutex<()>,
     removed: Mutex<removed::RemovedValidators>,
+    pq_keys: pq_keys::PqKeys,
     #[cfg(target_os = "linux")]
     file_changes: tokio::sync::Mutex<file_changes::FileChanges>,
 }
 
 struct Member {
     key: NodeKey,
+    position: u8,
     lock_hash: Root,
     network: eth::Version,
     /// The cluster lock. It can take up megabytes, so this weak reference does not keep it in memory.
@@ -118,6 +121,7 @@ impl Keeper {
             secret_files: OnceLock::new(),
             sealing: tokio::sync::Mutex::default(),
             removed: Mutex::default(),
+            pq_keys: pq_keys::PqKeys::default(),
             #[cfg(target_os = "linux")]
             file_changes: tokio::sync::Mutex::default(),
         })
@@ -207,6 +211,11 @@ impl Keeper {
                 }
                 Ok(Response::RemovedValidators(self.removed.lock().list(data, &*self.lock()?)?))
             }),
+            Request::PqKeys(call) => {
+                // Only the process that holds the ledger may write these files.
+                self.opened()?;
+                Ok(Response::PqKeys(self.pq_keys.call(&self.config, self.member()?.position, call).await))
+            }
             Request::Leave => done(block_in_place(|| {
                 let lock = self.lock()?;
                 let member = self.member()?;
@@ -302,6 +311,7 @@ impl Keeper {
     /// can then move the file immediately.
     pub(crate) async fn close(&self) {
         drop(self.control_server.lock().take());
+        self.pq_keys.close();
         if let Some((custody, _)) = self.opened.get() {
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, custody.close()).await;
         }
@@ -326,6 +336,7 @@ impl Keeper {
         let member = Member {
             proposer_config: Arc::new(proposer_config.into()),
             key,
+            position: position as u8,
             lock_hash: lock.lock_hash,
             network: lock.definition.fork_version,
             lock: Arc::downgrade(&lock),

@@ -1,6 +1,7 @@
 //! Describes a suggested cluster change, such as a new fee recipient, for the operators who are asked to approve it. `phalanx approve` and
 //! the dashboard show the same text.
 
+pub mod pq_keys;
 pub mod warnings;
 
 use std::collections::BTreeSet;
@@ -68,6 +69,12 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
         Content::Builders(new) => {
             lines = builders(present, new);
             warnings.extend(new.builders.iter().filter_map(cost_of_trust));
+        }
+        Content::PqKeys(plan) => {
+            let spec = lock.definition.network().and_then(|network| network.chain()).map(|chain| chain.spec);
+            lines = pq_keys::lines(plan, lock, roster, spec.as_ref());
+            lines.extend(plan.validators.iter().map(|key| format!("validator {key}")));
+            warnings.extend(pq_keys::warnings(plan, roster, spec.as_ref()));
         }
         Content::Validators(groups) => {
             for group in groups {

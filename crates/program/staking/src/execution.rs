@@ -22,6 +22,27 @@ pub struct ExecutionNode {
 }
 
 impl ExecutionNode {
+    /// A transaction to an address without a contract succeeds, and does nothing.
+    ///
+    /// # Errors
+    /// The execution node fails.
+    pub async fn has_contract(&self, address: Address) -> Result<bool, Error> {
+        let code = self.rpc.call("eth_getCode", json!([address.to_string(), "latest"])).await?;
+        Ok(code.map_err(|rejection| self.rpc.failed(rejection.message))?.len() > "0x".len())
+    }
+
+    /// Whether a call without value would succeed now.
+    ///
+    /// # Errors
+    /// The execution node fails.
+    pub async fn accepts(&self, from: Address, to: Address, data: &[u8]) -> Result<bool, Error> {
+        let call = json!({ "from": from.to_string(), "to": to.to_string(), "data": const_hex::encode_prefixed(data) });
+        match self.rpc.call("eth_call", json!([call, "latest"])).await? {
+            Err(rejection) if !is_revert(&rejection) => Err(self.rpc.failed(rejection.message).into()),
+            result => Ok(result.is_ok()),
+        }
+    }
+
     /// Connects to an execution node, and checks its chain ID.
     ///
     /// # Errors

@@ -11,6 +11,7 @@
 
 mod exits;
 mod facts;
+mod pq_registration;
 mod queries;
 mod requests;
 mod rules;
@@ -22,6 +23,7 @@ mod transaction;
 
 pub use exits::{exit_forecast, sync_committee_warning};
 pub use facts::Facts;
+pub use pq_registration::{PqAction, PqRequest};
 pub use requests::{Action, Checked, Named, Request};
 pub use stages::summaries;
 pub use transaction::{Transaction, fee_to_offer};

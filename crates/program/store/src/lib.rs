@@ -59,6 +59,7 @@ mod node_state;
 pub mod past_changes;
 pub mod peer_watermarks;
 pub mod permissions;
+pub mod pq_keys;
 pub mod prohibitions;
 pub mod proposer_config;
 #[cfg(test)]

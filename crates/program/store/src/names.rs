@@ -91,6 +91,9 @@ table! {
     /// The directory with the key shares of validators that were removed from the cluster. Only the operator deletes them.
     pub REMOVED_VALIDATORS = "removed-validators":
         place: Ledger, shape: Directory, writer: Both, backup: Built, switch: Replaced, edit: Taken, access: Closed;
+    /// The seeds and the stock of post-quantum keys. Backups have only the seeds of complete keys. `edit` refuses a node that has any.
+    pub PQ_KEYS = "pq-keys":
+        place: Ledger, shape: Directory, writer: Both, backup: Built, switch: Stays, edit: Left, access: Closed;
     /// The directory with the full keys of the validators that this operator has suggested importing. It exists until the change has ended.
     pub KEYS_TO_IMPORT = "keys-to-import":
         place: Ledger, shape: Directory, writer: Commands, backup: Omitted, switch: Removed, edit: Left, access: Closed;

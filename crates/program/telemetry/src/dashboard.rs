@@ -94,6 +94,8 @@ async fn status(State(monitor): State<Monitor>, Query(extent): Query<Extent>) ->
     drop(observed);
     if !extent.brief {
         status.list_validators(&on_chain);
+    } else if let Some(keys) = &mut status.pq_keys {
+        keys.validators.clear();
     }
     json(&PageData {
         banner: Banner::of(&status),

@@ -52,6 +52,7 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
         ));
     }
     tasks.extend(doppelganger_check(facts));
+    tasks.extend(super::pq_keys::tasks(facts));
     tasks.extend(super::removed::needless_shares(facts));
     tasks.extend(facts.exposed_secrets.as_deref().and_then(super::of_exposed_secrets));
     tasks.extend(super::proposer_config::restart(facts));

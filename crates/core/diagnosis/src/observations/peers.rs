@@ -66,6 +66,7 @@ pub(crate) struct PeerReport {
     /// stops warning about the peer's signing failures up to and including that slot.
     pub(crate) repaired_slot: Option<Slot>,
     pub(crate) moves_validators: bool,
+    pub(crate) makes_pq_keys: bool,
     pub(crate) builder_api: bool,
     /// When the peer's process started, in Unix seconds by its own clock.
     pub(crate) started_s: u64,
@@ -95,6 +96,7 @@ impl PeerReports {
             latest_fork: info.latest_fork.unwrap_or(eth::Fork::Gloas.number()),
             repaired_slot: info.repaired_slot.map(Slot),
             moves_validators: info.moves_validators,
+            makes_pq_keys: info.makes_pq_keys,
             builder_api: info.builder_api,
             started_s: u64::try_from(info.started_at_ns / 1_000_000_000).unwrap_or(0),
         };

@@ -86,6 +86,11 @@ pub enum Subject {
     RemovedValidator,
     /// The node has key shares of removed validators that no longer depend on them.
     RemovedShares,
+    /// The operator's next step towards registered post-quantum keys.
+    PqKeys,
+    PqKeyFiles,
+    /// A validator has no registration or a foreign one.
+    PqRegistration,
     /// The node with this peer index is offline or unable to do its duties.
     Peer(usize),
     /// The node with this peer index is connected, but did not sign the latest attestations.
@@ -126,7 +131,7 @@ pub enum Subject {
 /// Returns a table of every kind of problem, each with the name that identifies it in JSON and alerts.
 ///
 /// Some variants need the index of a peer, beacon node or signer. `position` fills in that index, and does not affect the names.
-fn names(position: usize) -> [(Subject, &'static str); 71] {
+fn names(position: usize) -> [(Subject, &'static str); 74] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -163,6 +168,9 @@ fn names(position: usize) -> [(Subject, &'static str); 71] {
         (Subject::DoppelgangerCheck, "doppelganger_check"),
         (Subject::RemovedValidator, "removed_validator"),
         (Subject::RemovedShares, "removed_shares"),
+        (Subject::PqKeys, "pq_keys"),
+        (Subject::PqKeyFiles, "pq_key_files"),
+        (Subject::PqRegistration, "pq_registration"),
         (Subject::Peer(position), "node"),
         (Subject::PeerSigning(position), "signing"),
         (Subject::BeaconNode(position), "beacon_node"),

@@ -53,6 +53,9 @@ impl Topic {
             | SharesEnd
             | RemovedValidator
             | RemovedShares
+            | PqKeys
+            | PqKeyFiles
+            | PqRegistration
             | Risk(RemoteSigner(_) | Keymanager) => Topic::Keys,
             BeaconNode(_) | Building(_) | Publishing(_) | Degradation(_) | LateHeads | Split | Stall
             | Finality | ForkSchedule => Topic::BeaconNodes,

@@ -408,6 +408,27 @@ fn a_bar_names_its_validators() {
 }
 
 #[test]
+fn a_foreign_registration_is_a_problem_and_a_missing_one_only_once_izar_has_a_date() {
+    use crate::pq_keys::{PqKeys, PqValidator, Registration};
+
+    let shown = |registration, deadline_s| {
+        let validator = PqValidator {
+            public_key: cluster::GroupKey(eth::PublicKeyBytes([1; 48])),
+            index: None,
+            registration,
+        };
+        let keys = PqKeys { validators: vec![validator], deadline_s, ..PqKeys::default() }.summed_up();
+        let verdict = diagnose(&Facts { pq_keys: Some(keys.into()), ..healthy(4) });
+        Vec::from_iter(verdict.problems.iter().chain(&verdict.tasks).map(|finding| finding.key))
+    };
+
+    assert_eq!(shown(Registration::OtherVrfRoot, None), [Subject::PqRegistration]);
+    assert_eq!(shown(Registration::Unregistered, Some(1)), [Subject::PqRegistration]);
+    assert_eq!(shown(Registration::Unregistered, None), [Subject::PqKeys]);
+    assert_eq!([Registration::Final, Registration::Unknown].map(|state| shown(state, Some(1))), [[], []]);
+}
+
+#[test]
 fn a_removed_validator_is_a_problem_while_it_is_silent_and_a_task_once_it_runs_elsewhere() {
     use crate::removed::{RemovedState, RemovedValidator};
 

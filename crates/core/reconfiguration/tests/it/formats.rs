@@ -103,3 +103,14 @@ fn a_list_of_builders_keeps_its_form() {
     scene.suggest(1, content);
     assert_eq!(query.response(&scene.pools[1]).len(), 1);
 }
+
+#[test]
+fn a_plan_of_post_quantum_keys_keeps_its_form() {
+    let (key, slots) = ("01".repeat(48), r#""vrf_first_slot":7,"vrf_slots":64"#);
+    let json = format!(
+        r#"{{"pq_keys":{{"dealer":2,"validators":["0x{key}"],"size":"core","leaves":512,{slots}}}}}"#
+    );
+
+    let content: Content = serde_json::from_str(&json).expect("it is read");
+    assert_eq!(serde_json::to_string(&content).expect("it is written"), json);
+}

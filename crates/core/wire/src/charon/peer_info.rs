@@ -51,6 +51,8 @@ pub struct PeerInfo {
     pub ability: Option<Ability>,
     /// Whether the peer's software can remove validators from a running cluster, and import existing ones.
     pub moves_validators: bool,
+    /// Whether the peer's software can make post-quantum keys.
+    pub makes_pq_keys: bool,
     /// The number of the newest fork that the peer's software supports, if it reports one.
     pub latest_fork: Option<u64>,
 }
@@ -105,6 +107,7 @@ impl PeerInfo {
             repaired_slot: self.repaired_slot,
             ability: self.ability.map(|ability| ability as u32),
             moves_validators: self.moves_validators,
+            makes_pq_keys: self.makes_pq_keys,
             latest_fork: self.latest_fork,
         };
         info.encode_to_vec()
@@ -142,6 +145,7 @@ impl PeerInfo {
             repaired_slot: info.repaired_slot,
             ability: info.ability.and_then(Ability::from_number),
             moves_validators: info.moves_validators,
+            makes_pq_keys: info.makes_pq_keys,
             latest_fork: info.latest_fork,
         })
     }
@@ -246,6 +250,7 @@ mod tests {
             repaired_slot: None,
             ability: None,
             moves_validators: false,
+            makes_pq_keys: false,
             latest_fork: None,
         }
     }
@@ -392,6 +397,12 @@ mod tests {
             let info = PeerInfo { version: version.to_owned(), client: client.to_owned(), ..info() };
             assert_eq!(info.reads_plural_contributions(), reads, "{version} of {client:?}");
         }
+    }
+
+    #[test]
+    fn support_for_post_quantum_keys_is_field_1013() {
+        let reported = PeerInfo { makes_pq_keys: true, ..info() };
+        assert_eq!(reported.encode(), [&info().encode()[..], b"\xa8\x3f\x01"].concat());
     }
 
     #[test]

@@ -87,6 +87,9 @@ pub(crate) struct PeerInformation {
     /// Whether the sender's software can remove validators from a running cluster, and import existing ones.
     #[prost(bool, tag = "1011")]
     pub(crate) moves_validators: bool,
+    /// Whether the sender's software can make post-quantum keys.
+    #[prost(bool, tag = "1013")]
+    pub(crate) makes_pq_keys: bool,
     /// The number of the newest fork that the sender's software supports. Without this field, it is Gloas.
     #[prost(uint64, optional, tag = "1012")]
     pub(crate) latest_fork: Option<u64>,

@@ -57,6 +57,11 @@ impl Client {
         reported.ok().map(|checkpoints| checkpoints.finalized.epoch)
     }
 
+    /// Fetches the latest finalized epoch from the healthiest endpoint.
+    pub async fn finalized_epoch(&self) -> Option<Epoch> {
+        self.finalized_epoch_at(self.ranked().first()?.position).await
+    }
+
     /// Fetches the chain configuration exactly as the beacon node sends it, because some validator clients compare every key.
     pub(crate) async fn spec_json(&self) -> Result<Value, Error> {
         self.first_response(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), read::json).await

@@ -57,6 +57,7 @@ impl LocalPeerInfo {
             fork_gaps: 0,
             repaired_slot: None,
             moves_validators: true,
+            makes_pq_keys: true,
             latest_fork: Some(eth::Fork::LATEST.number()),
             ability: Some(Ability::Waits),
             release: about.version.clone(),

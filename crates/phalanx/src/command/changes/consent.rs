@@ -143,6 +143,10 @@ impl<'a> CheckedSuggestion<'a> {
         if let Some((keys, passphrase)) = &self.review.keys_to_import {
             store::keys_to_import::write(&data, keys, passphrase.as_ref())?;
         }
+        if let Some(terms) = self.review.pq_terms.clone() {
+            let terms = threshold_xmss::Terms { id: self.entry.id.0, ..terms };
+            custody::pq_keys::CeremonyDirectory::approve(&data.path(store::names::PQ_KEYS), &terms)?;
+        }
         if let Some(suggestion) = &self.new {
             changes.stored.store(suggestion)?;
         }

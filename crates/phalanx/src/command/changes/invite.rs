@@ -97,6 +97,7 @@ impl<'a> Invited<'a> {
             words::duration(LIFETIME_S)
         );
         let mut node = OpenedNode::open(approver)?;
+        super::kinds::resharing::require_free_operators(&node)?;
         let pending_changes = &node.changes;
         pending_changes.require_current_lock()?;
         let replaces = pending_changes.numbers(replaces, &approver.running, flags.common.yes)?.pop();

@@ -8,6 +8,7 @@ pub(super) mod exit_files;
 pub(in crate::command) mod fees;
 pub(in crate::command) mod import;
 pub(in crate::command) mod new_validators;
+pub(in crate::command) mod pq_keys;
 pub(in crate::command) mod removal;
 pub(in crate::command) mod resharing;
 
@@ -25,6 +26,7 @@ pub(super) fn review(node: &OpenedNode<'_>, content: &Content) -> anyhow::Result
         Content::Validators(groups) => new_validators::review(node, content, groups),
         Content::ImportValidators(import) => import::review(node, content, import, None),
         Content::RemoveValidators(_) => removal::review(node, content),
+        Content::PqKeys(plan) => pq_keys::review(node, plan),
         Content::NewShares
         | Content::ReplaceOperator { .. }
         | Content::AddOperators(_)

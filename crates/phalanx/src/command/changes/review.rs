@@ -45,6 +45,8 @@ pub(in crate::command) struct Review {
     pub(super) to_sign: ToSign,
     /// The full keys that the node keeps for the ceremony, with the passphrase that protects them on disk.
     pub(super) keys_to_import: Option<(FullKeys, Option<Passphrase>)>,
+    /// What the approval lets the keeper make. It gets its ID from the suggestion.
+    pub(super) pq_terms: Option<threshold_xmss::Terms>,
 }
 
 /// What `phalanx fleet` shows in place of [`Review::lines`]. Equivalent changes must read alike in every cluster, so this avoids ports and

@@ -144,6 +144,8 @@ fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, Str
     }
     rows.extend(restart(status).map(|text| ("Restart", text)));
 
+    rows.extend(status.pq_keys.as_ref().map(|keys| ("Izar keys", keys.text.clone())));
+
     let open = status.changes.iter().filter(|change| !change.is_closed).count();
     let switch = status
         .changes

@@ -34,10 +34,7 @@ pub(super) fn print(
     action: Action,
     stake_goes_to: Option<Address>,
 ) -> anyhow::Result<()> {
-    ensure!(
-        arguments.validators.len() <= MAX_VALIDATORS,
-        "select at most {MAX_VALIDATORS} validators at a time"
-    );
+    require_few(arguments)?;
     let lock = arguments.node.lock()?;
     let runtime = runtime()?;
     let request = Request { action, validators: arguments.validators.clone(), stake_goes_to };
@@ -51,7 +48,27 @@ pub(super) fn print(
         Action::TopUp(_) => 0,
         _ => runtime.block_on(terminal::waiting_for("the execution client", fee(arguments, &mut checked)))?,
     };
-    let Checked { chain_id, transactions, notes } = checked;
+
+    let launchpad = lock.definition.network().and_then(|network| network.launchpad());
+    let top_up = if let Action::TopUp(gwei) = action { Some(gwei) } else { None };
+    show(arguments, checked, (fee, top_up), launchpad.map(|site| format!("{site}/validator-actions")))
+}
+
+pub(super) fn require_few(arguments: &ForWallet) -> anyhow::Result<()> {
+    ensure!(
+        arguments.validators.len() <= MAX_VALIDATORS,
+        "select at most {MAX_VALIDATORS} validators at a time"
+    );
+    Ok(())
+}
+
+/// `fee` is the value of a request in Wei, and `top_up` that of a deposit in Gwei.
+pub(super) fn show(
+    arguments: &ForWallet,
+    Checked { chain_id, transactions, notes }: Checked,
+    (fee, top_up): (u128, Option<u64>),
+    launchpad: Option<String>,
+) -> anyhow::Result<()> {
     let unsigned = transactions.iter().map(|one| Unsigned {
         validator: one.validator,
         chain_id,
@@ -61,16 +78,13 @@ pub(super) fn print(
         data: const_hex::encode_prefixed(&one.data),
     });
     let unsigned: Vec<Unsigned> = unsigned.collect();
-    let launchpad = lock.definition.network().and_then(|network| network.launchpad());
-    let launchpad = launchpad.map(|site| format!("{site}/validator-actions"));
     if arguments.json {
         crate::json::set_result(json!({ "transactions": unsigned, "notes": notes, "launchpad": launchpad }));
         return Ok(());
     }
     let mut lines: Vec<String> = notes.iter().map(|note| terminal::one_line(note)).collect();
     for Unsigned { validator, chain_id, from, to, value_wei, data } in unsigned {
-        let in_eth =
-            if let Action::TopUp(gwei) = action { format!(" ({} ETH)", eth(gwei)) } else { String::new() };
+        let in_eth = top_up.map(|gwei| format!(" ({} ETH)", eth(gwei))).unwrap_or_default();
         let from = from.unwrap_or_else(|| "any wallet".to_owned());
         lines.push(format!(
             "\nFor validator {validator}:\n  chain id  {chain_id}\n  from      {from}\n  to        {to}\n  \

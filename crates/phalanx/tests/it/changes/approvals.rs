@@ -16,9 +16,11 @@ use reconfiguration::import::{Import, ImportedValidator};
 use reconfiguration::{FeeGroup, NewValidators, Newcomer};
 use store::DataDirectory;
 use store::exits::ExitStore;
+use threshold_xmss::{Plan, Size, VRF_SLOTS};
 
 use self::files::{Difference, Files};
 use super::*;
+use crate::beacon_node::hoodi;
 
 const EXIT_EPOCH: Epoch = Epoch(5);
 
@@ -108,6 +110,17 @@ fn kinds() -> Vec<Kind> {
             Content::RemoveValidators(vec![1]),
             &["validators: 2 → 1", "1001  NAMED  active", "WILL MISS ALL DUTIES"],
         ),
+        ceremony(
+            Content::PqKeys(Plan {
+                dealer: 3,
+                validators: vec![OUTSIDER.0],
+                size: Size::Small,
+                leaves: 512,
+                vrf_first_slot: ((unix_now() - hoodi().genesis.genesis_time) / 12) as u32,
+                vrf_slots: VRF_SLOTS,
+            }),
+            &["validator 1002", "JOINS this cluster at Izar", "SEE THE FULL KEYS"],
+        ),
         ceremony(Content::NewShares, &["reshare the validator keys"]),
         ceremony(
             Content::ReplaceOperator { leaving: 0, joining: newcomer.clone() },
@@ -133,6 +146,7 @@ impl Kind {
             Content::Exit { .. } => &["exit validators", "NAMED"],
             Content::Validators(_) => &["3 validators: new validators use withdrawal address", NEW],
             Content::ImportValidators(_) | Content::RemoveValidators(_) => self.shown,
+            Content::PqKeys(_) => &["threshold  3 of 4 operators", "SEE THE FULL KEYS"],
             Content::NewShares => &["reshare the keys"],
             Content::ReplaceOperator { .. } => &["operator 0 leaves", "a new operator joins"],
             Content::AddOperators(_) => &["a new operator joins", "3 of 4 → 4 of 5"],
@@ -154,6 +168,9 @@ impl Kind {
             (Difference::Added, format!("{pool}/{id}.approval-{operator}.json")),
             (Difference::Added, format!("{pool}/{id}.consent.json")),
         ];
+        if matches!(self.content, Content::PqKeys(_)) {
+            differences.push((Difference::Added, format!("{}/{id}/terms.json", names::PQ_KEYS)));
+        }
         differences.extend(self.deleted.iter().map(|file| (Difference::Deleted, with_key(file, lock))));
         differences
     }

@@ -23,6 +23,14 @@ pub(super) async fn withdrawals(State(chain): Api, Path(id): Path<String>) -> Re
     queue(&chain, &id, withdrawals)
 }
 
+pub(super) async fn pq_registrations(
+    State(chain): Api,
+    Path(id): Path<String>,
+) -> Result<Response, ErrorReply> {
+    let registrations = chain.state().requests().pq_registrations.clone();
+    queue(&chain, &id, registrations)
+}
+
 pub(super) async fn consolidations(
     State(chain): Api,
     Path(id): Path<String>,
@@ -57,6 +65,9 @@ pub(super) async fn transaction(State(chain): Api, body: Bytes) -> Result<Respon
         }
         Call::Consolidation { from, source, target } => {
             chain.state().request_consolidation(now_ns, from, source, target)?
+        }
+        Call::PqRegistration { from, validator, pq_data, sweep_threshold } => {
+            chain.state().register_pq_key(now_ns, from, validator, (pq_data, sweep_threshold))?
         }
     }
     Ok(data(()))

@@ -8,6 +8,7 @@ use eth::Hash32;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use threshold_xmss::registration;
 
 use super::Api;
 use super::reply::{ErrorReply, json_body, read_json};
@@ -52,6 +53,10 @@ fn result(state: &ChainState, method: &str, params: &Value) -> Result<Value, Cal
         }
         // The payloads have only builders' transactions, so no fee recipient has ever sent one.
         "eth_getTransactionCount" => quantity(0),
+        // Any code will do: the chain handles these contracts' calls itself.
+        "eth_getCode" if [registration::CONTRACT, registration::VERIFIER].contains(&read(&params[0])?) => {
+            json!("0x00")
+        }
         "eth_getCode" => json!("0x"),
         "eth_getTransactionReceipt" => match state.payload_with(read(&params[0])?) {
             Some(payload) => json!({ "status": quantity(1), "blockHash": payload }),

@@ -10,6 +10,17 @@ use super::super::rejection::Rejection;
 use super::ChainState;
 use super::stakes::{COMPOUNDING, PendingDeposit};
 
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct PqRegistration {
+    validator_index: ValidatorIndex,
+    #[serde(with = "const_hex::serde")]
+    pq_data: [u8; 80],
+    target_index: ValidatorIndex,
+    #[serde(with = "eth::quoted_u64")]
+    sweep_threshold: u64,
+    slot: Slot,
+}
+
 /// A partial withdrawal in the queue, as the Beacon API shows it.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct PendingWithdrawal {
@@ -28,6 +39,7 @@ pub(crate) struct PendingConsolidation {
 /// The queues of pending partial withdrawals and consolidations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Requests {
+    pub(crate) pq_registrations: Vec<PqRegistration>,
     pub(crate) withdrawals: Vec<PendingWithdrawal>,
     pub(crate) consolidations: Vec<PendingConsolidation>,
 }
@@ -40,6 +52,44 @@ fn require(holds: bool, otherwise: &'static str) -> Result<(), Rejection> {
 }
 
 impl ChainState {
+    /// `process_validator_pq_registration_request`. Unlike a real chain, this one takes only active validators.
+    pub(crate) fn register_pq_key(
+        &mut self,
+        now_ns: i64,
+        from: Address,
+        key: PublicKeyBytes,
+        (mut pq_data, sweep_threshold): ([u8; 80], u16),
+    ) -> Result<(), Rejection> {
+        let validator_index = self.owned(now_ns, from, key)?;
+        let mut others =
+            self.requests.pq_registrations.iter().filter(|other| other.validator_index != validator_index);
+
+        let target_index = if pq_data[..32] == [0; 32] {
+            let target = self.staying(now_ns, PublicKeyBytes(*pq_data.last_chunk().expect("80 bytes")))?;
+            require(
+                others.any(|it| it.validator_index == target && it.target_index == target),
+                "the target has no key",
+            )?;
+            pq_data = [0; 80];
+            target
+        } else {
+            require(others.all(|it| it.pq_data[..40] != pq_data[..40]), "another validator has this key")?;
+            validator_index
+        };
+
+        let slot = self.spec.slot_at_ns(now_ns);
+        let registration = PqRegistration {
+            validator_index,
+            pq_data,
+            target_index,
+            sweep_threshold: sweep_threshold.into(),
+            slot,
+        };
+        self.requests.pq_registrations.retain(|other| other.validator_index != validator_index);
+        self.requests.pq_registrations.push(registration);
+        Ok(())
+    }
+
     pub(crate) fn requests(&self) -> &Requests {
         &self.requests
     }

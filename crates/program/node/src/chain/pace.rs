@@ -295,7 +295,7 @@ impl ChainClient {
     ///
     /// The result is false if the cluster also proposes in `slot`, because a cluster on a test network may propose every block, which would
     /// leave no slot for other requests.
-    pub(super) fn precedes_proposal(&self, slot: Slot) -> bool {
+    pub(crate) fn precedes_proposal(&self, slot: Slot) -> bool {
         let proposals = self.proposals();
         proposals.contains(&Slot(slot.0 + 1)) && !proposals.contains(&slot)
     }

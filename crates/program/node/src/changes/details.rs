@@ -93,6 +93,7 @@ fn warnings_of_state(context: &Context, pool: &SuggestionPool, content: &Content
         }
         Content::ExitFiles { .. }
         | Content::Builders(_)
+        | Content::PqKeys(_)
         | Content::Validators(_)
         | Content::ImportValidators(_) => Vec::new(),
         Content::RemoveValidators(_)

@@ -67,6 +67,8 @@ pub(crate) enum Request {
     DeleteOldShares,
     /// Return the removed validators of which the node has key shares. The shares of those that have returned become old shares.
     RemovedValidators,
+    /// Drive the making and the repair of post-quantum keys. Only what the operator has approved is made.
+    PqKeys(custody::pq_keys::Call),
     /// Record that this operator has left the cluster, and archive the node's key shares so that they are no longer used.
     Leave,
     /// Return the CPU time and log counters of the process that holds the key shares, for the node's metrics.
@@ -103,6 +105,7 @@ pub(crate) enum Response {
     StartState(duty::StartState),
     ProposerConfig(Outcome),
     ExposedSecrets(Vec<String>),
+    PqKeys(custody::pq_keys::Reply),
     /// Each with its last epoch in the cluster.
     RemovedValidators(BTreeMap<GroupKey, Option<eth::Epoch>>),
     /// The response to `Request::AwaitFileChange`. False if the keeper cannot watch the files, and has not waited.

@@ -99,6 +99,10 @@ const NOT_COVERED: &[(&str, &str)] = &[
     (names::PREVIOUS_LOCKS, BY_SWITCH),
     (names::REMOVED_VALIDATORS, BY_SWITCH),
     (names::SHARES_BEGIN, BY_SWITCH),
+    (
+        names::PQ_KEYS,
+        "`threshold_xmss` cuts the power at each write, and the program's tests kill nodes in its ceremony",
+    ),
     (names::AFTER_CHARON, MARKER),
     (names::KEYS_WATCHED, "a lost or damaged list of unchecked validators only repeats a precaution"),
     ("restored", MARKER),

@@ -9,6 +9,7 @@ use cluster::words::count;
 use cluster::{Lock, NodePublicKey};
 use custody::Passphrase;
 use custody::ledger_page::Detail;
+use custody::pq_keys::{self, CeremonyDirectory};
 use error_help::Explanation;
 use eth::{PublicKeyBytes, Root};
 use store::ledger_control::{self, LedgerContents};
@@ -61,6 +62,8 @@ pub struct Collected {
     pub with_shares: Vec<Root>,
     /// Problems found in files that are copied verbatim. They are not errors, because they must not prevent a backup of the key shares.
     pub unusable: Vec<String>,
+    /// The ceremonies whose post-quantum keys are in the backup, and have opened.
+    pub pq_keys: Vec<CeremonyDirectory>,
 }
 
 #[derive(Default)]
@@ -139,6 +142,15 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
         }
     }
 
+    let mut pq_keys = Vec::new();
+    for directory in store::pq_keys::directories(data)? {
+        match files.copy_pq_keys(&directory, passphrase.as_ref()) {
+            Ok(Some(true)) => pq_keys.push(directory),
+            Ok(opens) => are_locked |= opens.is_some(),
+            Err(error) => unusable.push(format!("some post-quantum keys are not in this backup: {error}")),
+        }
+    }
+
     let lacks_passphrase = are_locked || (needs_passphrase && file.is_none());
     let with_shares = if is_whole {
         [&lock].into_iter().chain(&next).map(|lock| lock.lock_hash).collect()
@@ -179,7 +191,16 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     unusable.extend(store::damage::find_blockers(data));
     unusable.extend(store::damage::find_damaged_files(data, &sources.overrides_file));
     unusable.extend(chain.err().map(|error| error.to_string()));
-    Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares, unusable })
+    Ok(Collected {
+        backup,
+        operator,
+        validators,
+        without_keystore,
+        lacks_passphrase,
+        with_shares,
+        unusable,
+        pq_keys,
+    })
 }
 
 /// Checks that no cluster change would make the backup incomplete. Fails if the node is still waiting for new key shares, or is in the
@@ -239,6 +260,20 @@ fn require_settled(
 }
 
 impl Files {
+    /// Returns whether the passphrase opens the seeds, or `None` if the keys are not complete.
+    fn copy_pq_keys(
+        &mut self,
+        directory: &CeremonyDirectory,
+        passphrase: Option<&Passphrase>,
+    ) -> std::io::Result<Option<bool>> {
+        let Some((state, opens)) = directory.for_backup(passphrase)? else { return Ok(None) };
+        let prefix = format!("{}/{}", names::PQ_KEYS, const_hex::encode(directory.id.0));
+
+        self.0.insert(format!("{prefix}/{}", pq_keys::STATE), state);
+        self.add(&format!("{prefix}/{}", pq_keys::BACKED_UP), Vec::new());
+        Ok(Some(opens))
+    }
+
     fn add(&mut self, name: &str, bytes: Vec<u8>) {
         self.0.insert(name.to_owned(), Zeroizing::new(bytes));
     }

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 /// The latest backup format version that this release reads and writes. Increment it when the set of files that a backup may contain
 /// changes.
-pub(super) const FORMAT: u64 = 7;
+pub(super) const FORMAT: u64 = 8;
 
 /// The suffix of the file that marks a voluntary exit as cancelled by the operator. Backups include these files from format version 2 on.
 const DROPPED: &str = ".dropped";
@@ -162,6 +162,10 @@ pub(super) fn is_known(path: &str) -> bool {
             let is_id = id.len() == 8 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
             is_id && (is_keystore || [names::LOCK, names::LAST_EPOCH, names::EXPORTS].contains(&name))
         }),
+        Some((names::PQ_KEYS, rest)) => rest.split_once('/').is_some_and(|(id, name)| {
+            let is_id = id.len() == 64 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
+            is_id && [custody::pq_keys::STATE, custody::pq_keys::BACKED_UP].contains(&name)
+        }),
         Some(_) => false,
         None => {
             let row = names::TABLE.iter().find(|row| row.name == path && row.shape == Shape::File);
@@ -186,9 +190,9 @@ mod tests {
         let released = ".phalanx.next after-charon brake-acknowledged.json brake.json builder_registrations_overrides.json \
                         builders.json chain.json charon-enr-private-key cluster-lock.json complete-exits exit-record.json exits \
                         former-fee-recipients.json keys-split keys-watched last-start.toml lock-ends.json named-files \
-                        peer-addresses.json phalanx.toml recovery recovery-keys.json removed-validators shares-begin signing-history.json \
+                        peer-addresses.json phalanx.toml pq-keys recovery recovery-keys.json removed-validators shares-begin signing-history.json \
                         validator_keys";
-        assert_eq!((FORMAT, names.join(" ").as_str()), (7, released));
+        assert_eq!((FORMAT, names.join(" ").as_str()), (8, released));
     }
 
     #[test]

@@ -355,7 +355,7 @@ async fn complete_exits_are_restored() {
     ExitStore::complete(&node.sources.data).write(&node.keys()[0], exit).expect("written");
     let sealed = seal(&node.backup().await, &passphrase(), QUICK).expect("sealed");
     let (backup, new) = (sealed.open(&passphrase()).expect("it opens"), node.place.path().join("new"));
-    assert_eq!(backup.manifest.format, 7);
+    assert_eq!(backup.manifest.format, 8);
     restore(&backup, &new).expect("restored");
     assert_eq!(ExitStore::complete(&DataDirectory::at(&new)).load(), [exit]);
 }

@@ -15,6 +15,42 @@ use crate::Error;
 use crate::chain_view::{ChainView, Endpoints};
 
 impl ChainView {
+    /// Finds any validators of the chain, in the order of `names`.
+    ///
+    /// # Errors
+    /// No beacon node responds, or one of the validators is not on chain.
+    pub async fn find(&self, names: &[Named]) -> Result<Vec<beacon::api::Validator>, String> {
+        let id = |name: &Named| match name {
+            Named::Key(key) => key.0.to_string(),
+            Named::Index(index) => index.to_string(),
+        };
+        let found = self
+            .client
+            .validators_by_id(names.iter().map(id).collect())
+            .await
+            .map_err(|error| error.to_string())?;
+
+        let find = |name: &Named| {
+            let is_it = |it: &&beacon::api::Validator| {
+                [Named::Key(GroupKey(it.pubkey)), Named::Index(it.index)].contains(name)
+            };
+            found.iter().find(is_it).cloned().ok_or_else(|| format!("{name} is not on chain"))
+        };
+        names.iter().map(find).collect()
+    }
+
+    /// Returns the execution layer's chain ID.
+    ///
+    /// # Errors
+    /// The network is not built in, and the beacon node reports none or a wrong one.
+    pub async fn chain_id(&self, lock: &Lock) -> Result<u64, String> {
+        let mut facts = self.facts();
+        if lock.definition.network().is_none() {
+            facts.read_pace(&self.client).await;
+        }
+        super::requests::chain_id(lock, &facts)
+    }
+
     /// Returns a `Facts` snapshot of the chain with only the cluster's validators filled in. The chain's queues, such as the pending
     /// deposits, are not read.
     pub fn facts(&self) -> Facts {

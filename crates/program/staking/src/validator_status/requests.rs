@@ -373,7 +373,7 @@ impl Request {
 type Made = (Vec<Transaction>, Vec<String>);
 
 /// Returns the built-in chain ID of the lock's network, or else the one that the beacon node reported.
-fn chain_id(lock: &Lock, facts: &Facts) -> Result<u64, String> {
+pub(super) fn chain_id(lock: &Lock, facts: &Facts) -> Result<u64, String> {
     if let Some(known) = lock.definition.network() {
         return Ok(known.chain_id);
     }

@@ -352,6 +352,11 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         }
         (Subject::BuilderSetting, _) => with(&key, "This node's builder setting is OK again").after(epoch_s),
         (Subject::RemovedValidator, _) => with(&key, "No removed validator is missing its duties any more"),
+        (Subject::PqKeyFiles, _) => with(&key, "The post-quantum keys are available again"),
+        (Subject::PqRegistration, _) => {
+            with(&key, "Every validator has registered this cluster's post-quantum key")
+        }
+        (Subject::PqKeys, _) => with(&key, ""),
         (Subject::Disk, _) => with(&key, "Disk space is sufficient again"),
         (Subject::Stall, _) => with(&key, "The beacon nodes are receiving blocks again"),
         (Subject::Finality, _) => with(&key, "The chain is finalizing again"),

@@ -24,6 +24,7 @@ pub(crate) struct StatusMetrics {
     approvals: Gauge,
     backup: Gauge,
     fork_readiness: Family<[(&'static str, String); 2], Gauge>,
+    pq_validators: Family<[(&'static str, &'static str); 1], Gauge>,
     fork_time: Family<[(&'static str, String); 1], Gauge>,
 }
 
@@ -82,6 +83,11 @@ impl StatusMetrics {
             "Time of the fork, in Unix seconds",
             metrics.fork_time.clone(),
         );
+        registry.register(
+            "phalanx_pq_validators",
+            "Validators by the state of their post-quantum registration",
+            metrics.pq_validators.clone(),
+        );
         registry.register("phalanx_fees_gwei", "Execution rewards, in Gwei", metrics.fees.clone());
         registry.register(
             "phalanx_fork_readiness",
@@ -114,6 +120,11 @@ impl StatusMetrics {
         let time_of =
             |slot: Slot| spec.genesis.genesis_time as i64 + spec.slot_start_ns(slot) / 1_000_000_000;
         self.next_proposal.set(status.next.proposals.first().map_or(0, |(slot, _)| time_of(*slot)));
+
+        self.pq_validators.clear();
+        for (registration, count) in status.pq_keys.iter().flat_map(|keys| &keys.registrations) {
+            self.pq_validators.get_or_create(&[("registration", registration.name())]).set(*count as i64);
+        }
 
         self.show_forks(status, &ForkDates::of(spec));
     }

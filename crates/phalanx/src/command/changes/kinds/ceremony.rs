@@ -63,7 +63,7 @@ pub(super) fn add_joint_restart(
     content: &Content,
 ) -> anyhow::Result<()> {
     if let Some(status) = node.changes.status(&node.settings.running) {
-        require_support(&status.peers)?;
+        require_support(&status.peers, "removing and importing validators", |peer| peer.moves_validators)?;
     }
     require_ready(node).context(CANNOT_TAKE_PART)?;
 
@@ -141,8 +141,12 @@ fn slow_start(keystores: &Path) -> Option<String> {
 }
 
 /// Fails if a peer's software cannot move validators. It would ignore the suggestion, so its operator would never see it.
-fn require_support(peers: &[Peer]) -> anyhow::Result<()> {
-    let is_outdated = |peer: &Peer| !peer.is_me && peer.lock_hash.is_some() && !peer.moves_validators;
+pub(super) fn require_support(
+    peers: &[Peer],
+    feature: &str,
+    has_it: fn(&Peer) -> bool,
+) -> anyhow::Result<()> {
+    let is_outdated = |peer: &Peer| !peer.is_me && peer.lock_hash.is_some() && !has_it(peer);
     let outdated: Vec<_> = peers
         .iter()
         .enumerate()
@@ -155,7 +159,7 @@ fn require_support(peers: &[Peer]) -> anyhow::Result<()> {
 
     bail!(
         Explanation::new(format!(
-            "support for removing and importing validators is missing at {}",
+            "support for {feature} is missing at {}",
             setup::joining::listed(&outdated)
         ))
         .help("Upgrade all nodes, including yours, to this release of Phalanx, and restart them")
@@ -174,10 +178,15 @@ mod tests {
         let current = Peer { moves_validators: true, ..earlier.clone() };
 
         let mut peers = vec![own, current, Peer::default()];
-        assert!(require_support(&peers).is_ok(), "a peer that has not reported is not outdated");
+        assert!(
+            require_support(&peers, "moves", |peer| peer.moves_validators).is_ok(),
+            "a peer that has not reported is not outdated"
+        );
 
         peers.push(earlier);
-        let error = require_support(&peers).expect_err("it lacks support").to_string();
+        let error = require_support(&peers, "moves", |peer| peer.moves_validators)
+            .expect_err("it lacks support")
+            .to_string();
         assert!(error.contains("is missing at operator 3"), "{error}");
     }
 

@@ -23,6 +23,12 @@ const PARTIAL_EXITS_ARE_DROPPED: &str = "Partial exit signatures do not carry ov
 
 const NO_CURE_FOR_THEFT: &str = "Resharing does not protect against a stolen disk or backup. If one has been stolen, run `phalanx suggest replace-operator`.";
 
+pub(in crate::command::changes) fn require_free_operators(
+    node: &OpenedNode<'_>,
+) -> Result<(), error_help::Explanation> {
+    store::pq_keys::require_none(&node.data(), "this release cannot move them to other operators")
+}
+
 /// For the same operators. A change with a newcomer is drafted by the node, when its invitation is used.
 pub(in crate::command) fn draft() -> Draft {
     Draft::of(Content::NewShares, review)
@@ -53,6 +59,9 @@ pub(in crate::command) fn draft_without(
 }
 
 pub(super) fn review(node: &OpenedNode<'_>, content: &Content) -> anyhow::Result<Review> {
+    if *content != Content::NewShares {
+        require_free_operators(node)?;
+    }
     ceremony::require_ready_if_needed(node, content)?;
     let (lock, roster) = (node.lock(), node.roster());
     let after = content.new_definition(lock)?.context("this change does not produce a new cluster lock")?;

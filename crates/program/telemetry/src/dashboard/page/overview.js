@@ -105,6 +105,7 @@ function showTiles(day) {
     consensusApr(earnings?.month),
     fact("Next duty", nextDuty(next)),
     next.restart && fact("Restart", restartAdvice(next)),
+    status.pq_keys && fact("Post-quantum keys", make("span.small", status.pq_keys.text)),
     fact(forkLabel(verdict.fork), make("span.small", state(FORK_LEVELS[verdict.gloas], verdict.gloas_text)),
       verdict.gloas_help && faint(sentence(verdict.gloas_help))));
 }

@@ -66,6 +66,10 @@ const WITHOUT_ACTION: &[(&str, &str)] = &[
     ("the failure history task", "it needs duties that have failed"),
     ("the block timing task", "it needs blocks that the cluster has proposed"),
     ("the earnings task", "it needs a chain with rewards"),
+    (
+        "the post-quantum keys task",
+        "it needs such keys, and `threshold_xmss` tests that any query may be lost",
+    ),
     ("the removed validators task", "it needs a validator that the cluster has removed"),
     ("the gas limit schedule task", "its requests look like those for the fork schedule"),
     ("the validator status task", "it asks only while a validator waits in a queue"),

@@ -1,0 +1,218 @@
+//! The cluster's post-quantum keys, and what the chain says of their registration.
+
+use std::collections::BTreeMap;
+
+use cluster::GroupKey;
+use cluster::words::size;
+use eth::ValidatorIndex;
+use serde::{Deserialize, Serialize};
+use threshold_xmss::{Progress, PublicKey, Stage, VrfRoot};
+
+use crate::words::listed;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PqKeys {
+    /// The ceremonies that have not failed.
+    pub ceremonies: Vec<PqCeremony>,
+    /// Why other ceremonies do not run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<String>,
+    /// The validators that are not exiting, in the lock or with a key. Left out with `?brief=true`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub validators: Vec<PqValidator>,
+    /// The number of those validators in each state.
+    pub registrations: BTreeMap<Registration, usize>,
+    /// When Izar begins, in Unix seconds, once the beacon nodes have scheduled it.
+    pub deadline_s: Option<u64>,
+    /// The above in one line.
+    pub text: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PqCeremony {
+    pub id: eth::Root,
+    pub stock_bytes: u64,
+    #[serde(flatten)]
+    pub progress: Progress,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PqValidator {
+    pub public_key: GroupKey,
+    pub index: Option<ValidatorIndex>,
+    pub registration: Registration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Registration {
+    Final,
+    /// On chain, but not finalized. It would not count yet.
+    Sent,
+    /// Its stake moves to another validator at the fork.
+    Consolidating,
+    /// Registered with a key that is not the cluster's.
+    OtherKey,
+    /// Registered with the cluster's key, but it could never propose a block.
+    OtherVrfRoot,
+    Unregistered,
+    /// Unregistered, and the cluster has no key for it.
+    NoKey,
+    /// No beacon node has listed the registrations.
+    #[serde(other)]
+    Unknown,
+}
+
+impl Registration {
+    /// Judges the key and VRF root that a validator has registered for itself.
+    pub fn of(registered: &[u8; 80], is_finalized: bool, own: &[(PublicKey, VrfRoot)]) -> Registration {
+        match own.iter().find(|(key, _)| key.0 == registered[..40]) {
+            None => Registration::OtherKey,
+            Some((_, root)) if root.0 != registered[40..] => Registration::OtherVrfRoot,
+            Some(_) if is_finalized => Registration::Final,
+            Some(_) => Registration::Sent,
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        self.words().0
+    }
+
+    pub fn text(self) -> &'static str {
+        self.words().1
+    }
+
+    fn words(self) -> (&'static str, &'static str) {
+        match self {
+            Registration::Final => ("final", "registered and final"),
+            Registration::Sent => ("sent", "registered, not final yet"),
+            Registration::Consolidating => ("consolidating", "consolidating at Izar"),
+            Registration::OtherKey => ("other_key", "registered with ANOTHER KEY"),
+            Registration::OtherVrfRoot => ("other_vrf_root", "registered with ANOTHER VRF ROOT"),
+            Registration::Unregistered => ("unregistered", "unregistered"),
+            Registration::NoKey => ("no_key", "without a key"),
+            Registration::Unknown => ("unknown", "with unknown registration"),
+        }
+    }
+}
+
+fn operators(numbers: &[u8]) -> String {
+    format!(
+        "operator{} {}",
+        if numbers.len() == 1 { "" } else { "s" },
+        listed(numbers.iter().map(u8::to_string))
+    )
+}
+
+impl PqCeremony {
+    /// Whether every operator has the stock and a backup, so that the keys may be registered.
+    pub fn is_ready(&self) -> bool {
+        let Progress { stage, without_stock, without_backup, .. } = &self.progress;
+        *stage == Stage::Complete && without_stock.is_empty() && without_backup.is_empty()
+    }
+
+    pub fn text(&self) -> String {
+        let Progress { stage, waiting_for, stored_bytes, without_stock, without_backup } = &self.progress;
+        let stock =
+            format!("{}% of {}", stored_bytes * 100 / self.stock_bytes.max(1), size(self.stock_bytes));
+
+        let text = match stage {
+            Stage::Pairing => "connecting to the other operators".to_owned(),
+            Stage::Unconfirmed => "waiting for you to compare the verification code".to_owned(),
+            Stage::Stock => format!("making and transferring keys, {stock}"),
+            Stage::Roots => format!("computing a VRF tree, with {stock} stored"),
+            Stage::Audit => "testing the keys".to_owned(),
+            Stage::Complete if *stored_bytes < self.stock_bytes => {
+                format!("complete, checking or fetching the key files, {stock}")
+            }
+            Stage::Complete if !without_stock.is_empty() => {
+                format!("complete, not confirmed by {}", operators(without_stock))
+            }
+            Stage::Complete if !without_backup.is_empty() => {
+                format!("complete, not backed up by {}", operators(without_backup))
+            }
+            Stage::Complete => "complete, and backed up by all operators".to_owned(),
+            Stage::Failed(failure) => format!("failed: {}", failure.text()),
+        };
+        if waiting_for.is_empty() { text } else { format!("{text}, waiting for {}", operators(waiting_for)) }
+    }
+}
+
+impl PqKeys {
+    /// Derives the counts and the text.
+    #[must_use]
+    pub fn summed_up(mut self) -> PqKeys {
+        self.registrations.clear();
+        self.validators
+            .iter()
+            .for_each(|validator| *self.registrations.entry(validator.registration).or_default() += 1);
+
+        let counts = self.registrations.iter().map(|(state, count)| format!("{count} {}", state.text()));
+        let unready = self.ceremonies.iter().filter(|ceremony| !ceremony.is_ready()).map(PqCeremony::text);
+        let deadline =
+            self.deadline_s.map(|time| format!("must be final before {}", cluster::utc_time(time)));
+
+        self.text = Vec::from_iter(unready.chain(counts).chain(deadline)).join("; ");
+        self
+    }
+
+    pub(crate) fn keys_in(&self, states: &[Registration]) -> Vec<GroupKey> {
+        self.validators
+            .iter()
+            .filter(|it| states.contains(&it.registration))
+            .map(|it| it.public_key)
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_finalized_registration_of_both_own_roots_is_final() {
+        let own = [(PublicKey([1; 40]), VrfRoot([2; 40])), (PublicKey([3; 40]), VrfRoot([4; 40]))];
+        let judge = |key, root, is_finalized| {
+            Registration::of(&std::array::from_fn(|at| [key, root][at / 40]), is_finalized, &own).name()
+        };
+
+        let cases =
+            [judge(1, 2, true), judge(3, 4, false), judge(1, 4, true), judge(1, 0, false), judge(5, 2, true)];
+        assert_eq!(cases, ["final", "sent", "other_vrf_root", "other_vrf_root", "other_key"]);
+    }
+
+    #[test]
+    fn the_json_is_stable() {
+        let progress = Progress {
+            stage: Stage::Stock,
+            waiting_for: vec![2],
+            stored_bytes: 5,
+            without_stock: vec![0],
+            without_backup: vec![1],
+        };
+        let key = GroupKey(eth::PublicKeyBytes([1; 48]));
+        let keys = PqKeys {
+            ceremonies: vec![PqCeremony { id: eth::Root::ZERO, stock_bytes: 10, progress }],
+            validators: vec![PqValidator {
+                public_key: key,
+                index: Some(ValidatorIndex(7)),
+                registration: Registration::NoKey,
+            }],
+            ..PqKeys::default()
+        };
+
+        assert_eq!(
+            serde_json::json!(keys.summed_up()),
+            serde_json::json!({
+                "ceremonies": [{
+                    "id": eth::Root::ZERO, "stock_bytes": 10, "stage": "stock", "waiting_for": [2], "stored_bytes": 5,
+                    "without_stock": [0], "without_backup": [1],
+                }],
+                "validators": [{ "public_key": key, "index": "7", "registration": "no_key" }],
+                "registrations": { "no_key": 1 }, "deadline_s": null,
+                "text": "making and transferring keys, 50% of 1 MB, waiting for operator 2; 1 without a key",
+            })
+        );
+    }
+}

@@ -1,0 +1,162 @@
+//! Which keys a ceremony makes. Every operator approves this.
+
+use std::collections::BTreeSet;
+
+use eth::{PublicKeyBytes, Root};
+use serde::{Deserialize, Serialize};
+
+use crate::batch::{BATCH_BYTES, BATCH_LEAVES};
+use crate::derive::hash;
+use crate::manifest::MAX_LEAVES;
+use crate::operators::{MAX_OPERATORS, MIN_OPERATORS};
+use crate::scheme::{Parameter, cut};
+
+/// The most keys of one ceremony. Each VRF tree takes every operator half a minute.
+pub const MAX_VALIDATORS: usize = 64;
+
+/// The slots of a VRF tree: 12.8 years on mainnet.
+pub const VRF_SLOTS: u32 = 1 << 25;
+
+/// The coin and the audit use 257 leaves.
+const MIN_LEAVES: u32 = 512;
+
+/// The epochs of a year on mainnet.
+const YEAR: u64 = 82_125;
+
+/// How often a key can sign.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Size {
+    /// Once in 16 epochs, which suits a validator outside the core.
+    Small,
+    /// Nine times in eight epochs: an attestation in each, and the proposals.
+    Core,
+    /// Three times in two epochs, which adds payload votes.
+    PayloadVotes,
+}
+
+impl Size {
+    /// The leaves for this many epochs, including the reserve.
+    fn rate(self) -> (u64, u64) {
+        match self {
+            Size::Small => (16_384, 2 * YEAR),
+            Size::Core => (280_000, 3 * YEAR),
+            Size::PayloadVotes => (372_000, 3 * YEAR),
+        }
+    }
+
+    pub fn default_years(self) -> u64 {
+        self.rate().1 / YEAR
+    }
+
+    pub fn leaves_for(self, epochs: u64) -> u32 {
+        let (leaves, in_epochs) = self.rate();
+        let needed = leaves.saturating_mul(epochs).div_ceil(in_epochs).min(u64::from(u32::MAX / 2)) as u32;
+        needed.next_multiple_of(BATCH_LEAVES).max(MIN_LEAVES)
+    }
+
+    /// For how many epochs a key with these leaves can sign this often.
+    pub fn epochs_of(self, leaves: u32) -> u64 {
+        let (all, in_epochs) = self.rate();
+        let most = u64::from(leaves.saturating_sub(257)) * 16;
+        let at_pace = most / [1, 18, 24][self as usize];
+        at_pace.min(u64::from(leaves) * in_epochs / all)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Plan {
+    /// The operator who makes the keys, and so sees them.
+    pub dealer: u8,
+    /// The BLS keys of the validators. They need not be in the cluster lock.
+    pub validators: Vec<PublicKeyBytes>,
+    pub size: Size,
+    pub leaves: u32,
+    pub vrf_first_slot: u32,
+    pub vrf_slots: u32,
+}
+
+impl Plan {
+    /// # Errors
+    /// The plan exceeds a limit, as the text says.
+    pub fn check(&self, operators: usize) -> Result<(), String> {
+        let is_distinct = BTreeSet::from_iter(&self.validators).len() == self.validators.len();
+        let has_slots = (1..=VRF_SLOTS).contains(&self.vrf_slots)
+            && self.vrf_first_slot.checked_add(self.vrf_slots).is_some();
+
+        if !(MIN_OPERATORS..=MAX_OPERATORS).contains(&operators) {
+            Err(format!(
+                "post-quantum keys need {MIN_OPERATORS} to {MAX_OPERATORS} operators, because each further one multiplies the seeds and \
+                 the traffic of every signature"
+            ))
+        } else if !(1..=MAX_VALIDATORS).contains(&self.validators.len()) || !is_distinct {
+            Err(format!(
+                "a suggestion can make post-quantum keys for 1 to {MAX_VALIDATORS} different validators"
+            ))
+        } else if !(MIN_LEAVES..=MAX_LEAVES).contains(&self.leaves)
+            || !self.leaves.is_multiple_of(BATCH_LEAVES)
+        {
+            Err(format!(
+                "a post-quantum key can have {MIN_LEAVES} to {MAX_LEAVES} leaves: choose a shorter lifetime"
+            ))
+        } else if usize::from(self.dealer) >= operators || !has_slots {
+            Err("its dealer or its range of slots does not exist".to_owned())
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(crate) fn batches(&self) -> u32 {
+        self.leaves / BATCH_LEAVES
+    }
+
+    /// What each operator stores for all keys of the plan.
+    pub fn stock_bytes(&self) -> u64 {
+        self.validators.len() as u64 * u64::from(self.batches()) * BATCH_BYTES as u64
+    }
+}
+
+/// A plan in one cluster. Keepers with different terms never pair.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Terms {
+    /// The hash of the suggestion, which covers the cluster lock.
+    pub id: Root,
+    /// The execution layer's chain ID.
+    pub chain_id: u64,
+    pub operators: u8,
+    pub plan: Plan,
+}
+
+impl Terms {
+    pub(crate) fn hash(&self) -> Root {
+        let Plan { dealer, validators, size, leaves, vrf_first_slot, vrf_slots } = &self.plan;
+        let numbers = [leaves, vrf_first_slot, vrf_slots].map(|number| number.to_be_bytes());
+        let keys = Vec::from_iter(validators.iter().flat_map(|key| key.0));
+
+        let bytes = [self.operators, *dealer, *size as u8];
+        hash("terms", &[&self.id.0, &self.chain_id.to_be_bytes(), &bytes, numbers.as_flattened(), &keys])
+    }
+
+    /// P commits to the chain and the validator, so a stock has one proof of possession. `pairing` has every keeper's nonce.
+    pub(crate) fn parameter(&self, key: usize, pairing: &Root) -> Parameter {
+        let parts = [&self.chain_id.to_be_bytes(), &self.plan.validators[key].0[..], &pairing.0];
+        Parameter(cut(&hash("parameter", &parts).0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_lasts_as_long_as_it_was_planned_and_a_small_one_ends_soon_in_the_core() {
+        for (size, leaves) in [(Size::Small, 16_384), (Size::Core, 280_000), (Size::PayloadVotes, 372_000)] {
+            let epochs = size.default_years() * YEAR;
+            assert_eq!((size.leaves_for(epochs), size.epochs_of(leaves)), (leaves, epochs));
+        }
+        assert_eq!(Size::Core.epochs_of(16_384) / 225, 63);
+        assert_eq!((Size::Core.leaves_for(1), Size::Core.epochs_of(512)), (512, 226));
+    }
+}

@@ -1,0 +1,123 @@
+//! The keeper's side of a ceremony's directory.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::PathBuf;
+
+use threshold_xmss::{BATCH_BYTES, Ceremony, Code, Host, MAX_VALIDATORS, Record};
+
+use super::directory::{BACKED_UP, CeremonyDirectory, STATE, about};
+use super::state_file::{self, FileKey, StateFile};
+use crate::{Passphrase, durable};
+
+/// The stock is synced this often while it grows. A sync of gigabytes would hold up the slashing ledger on the same disk.
+const SYNC_BATCHES: u32 = 64;
+
+pub(super) struct Disk {
+    pub(super) directory: CeremonyDirectory,
+    key: Option<FileKey>,
+    unsynced: u32,
+}
+
+impl Disk {
+    /// Returns `None` if the ceremony has stored nothing yet.
+    pub(super) fn load(
+        directory: &CeremonyDirectory,
+        passphrase: Option<&Passphrase>,
+    ) -> io::Result<Option<Ceremony<Disk>>> {
+        let Some(state) = directory.state()? else { return Ok(None) };
+        let load = || {
+            let (secrets, key) = state.open(passphrase)?;
+            let disk = Disk { directory: directory.clone(), key, unsynced: 0 };
+            Ceremony::load(disk, state.record()?, &secrets).ok_or_else(state_file::damaged)
+        };
+        load().map(Some).map_err(about(&directory.file(STATE)))
+    }
+
+    /// Returns `None` if the operator has not approved the ceremony.
+    pub(super) fn begin(
+        directory: &CeremonyDirectory,
+        me: u8,
+        passphrase: Option<&Passphrase>,
+    ) -> io::Result<Option<Ceremony<Disk>>> {
+        let Some(terms) = directory.terms()?.filter(|terms| terms.id == directory.id) else {
+            return Ok(None);
+        };
+        let disk = Disk { directory: directory.clone(), key: passphrase.map(FileKey::fresh), unsynced: 0 };
+        Ceremony::begin(disk, terms, me).map(Some).map_err(io::Error::other)
+    }
+
+    fn stock(&self, key: usize) -> PathBuf {
+        self.directory.file(&format!("{key}.stock"))
+    }
+}
+
+fn manifest(key: usize) -> String {
+    format!("{key}.manifest")
+}
+
+fn offset(number: u32) -> u64 {
+    u64::from(number) * BATCH_BYTES as u64
+}
+
+impl Host for Disk {
+    type Error = io::Error;
+
+    fn random(&mut self) -> [u8; 32] {
+        state_file::random()
+    }
+
+    fn confirmed_code(&mut self) -> Option<Code> {
+        self.directory.confirmed_code()
+    }
+
+    fn has_backup(&mut self) -> bool {
+        self.directory.file(BACKED_UP).exists()
+    }
+
+    fn save(&mut self, record: &Record, secrets: &[u8]) -> io::Result<()> {
+        self.directory.write(STATE, &StateFile::seal(record, secrets, self.key.as_ref()).to_bytes())
+    }
+
+    fn read_manifest(&mut self, key: usize) -> Option<Vec<u8>> {
+        Some(self.directory.read(&manifest(key)).ok()??.to_vec())
+    }
+
+    fn read_batch(&mut self, key: usize, number: u32) -> Option<Vec<u8>> {
+        let (file, mut bytes) = (File::open(self.stock(key)).ok()?, vec![0; BATCH_BYTES]);
+        file.read_exact_at(&mut bytes, offset(number)).ok().map(|()| bytes)
+    }
+
+    fn write_manifest(&mut self, key: usize, bytes: &[u8]) -> io::Result<()> {
+        self.directory.write(&manifest(key), bytes)
+    }
+
+    fn write_batch(&mut self, key: usize, number: u32, bytes: &[u8]) -> io::Result<()> {
+        let path = self.stock(key);
+        self.unsynced = (self.unsynced + 1) % SYNC_BATCHES;
+
+        let write = || {
+            let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(&path)?;
+            file.write_all_at(bytes, offset(number))?;
+            if self.unsynced == 0 { file.sync_data() } else { Ok(()) }
+        };
+        write().map_err(about(&path))
+    }
+
+    fn sync(&mut self, key: usize) -> io::Result<()> {
+        let path = self.stock(key);
+        durable::sync(&path).and_then(|()| durable::sync_name(&path)).map_err(about(&path))
+    }
+
+    fn delete_stock(&mut self) -> io::Result<()> {
+        for path in (0..MAX_VALIDATORS).flat_map(|key| [self.stock(key), self.directory.file(&manifest(key))])
+        {
+            match fs::remove_file(&path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(about(&path)(error)),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
