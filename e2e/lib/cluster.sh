@@ -44,6 +44,7 @@ fork=${FORK:-} # NAME@EPOCH,…
 config=$dir/config.yaml
 params=(--preset minimal --network dev --paramsFile "$config" "${extra[@]}")
 beacon_witness=$e2e/lib/witness.py
+pq_requests= # a file of post-quantum registration requests for engine.py
 pids=()
 node=()
 # shellcheck source=e2e/lib/real/genesis.sh
@@ -100,7 +101,7 @@ fork_config() {
 start_engine_stand_in() {
   local python
   python=$("$root/.ci/specification")
-  start engine "$python" -B "$e2e/lib/engine.py" $((port + 54)) 1337 "${BLOBS:-1}"
+  start engine "$python" -B "$e2e/lib/engine.py" $((port + 54)) 1337 "${BLOBS:-1}" ${pq_requests:+"$pq_requests"}
 }
 
 start_execution_client() {

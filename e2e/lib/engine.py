@@ -1,8 +1,10 @@
-"""An execution client that executes nothing, for beacon nodes without one of their own: engine.py PORT CHAIN_ID BLOBS.
+"""An execution client that executes nothing, for beacon nodes without one of their own: engine.py PORT CHAIN_ID BLOBS [FILE].
 
 It speaks as much of the Engine API and of eth_* as a beacon node needs to build, publish and show blocks. Every payload is
 valid. Payloads have up to BLOBS blobs of zeros, whose commitments and proofs are the point at infinity. Block hashes are
 real, because beacon nodes verify them from Gloas on. Run it with the Python that .ci/specification prints.
+
+Each line that is appended to FILE is the hex of a post-quantum registration request (EIP-8483). The next payload carries it.
 """
 
 import hashlib
@@ -11,6 +13,7 @@ import json
 import sys
 import threading
 import time
+from pathlib import Path
 from typing import Any
 
 import rlp
@@ -22,6 +25,7 @@ INFINITY = "0xc0" + "00" * 47
 CELLS = 128
 GAS_LIMIT = 60_000_000
 KEPT = 64
+PQ_REGISTRATION_TYPE = b"\x05"
 
 lock = threading.Lock()
 
@@ -54,10 +58,13 @@ GENESIS = {
 class Chain:
     """The payloads by their hash, and those being built by their id."""
 
-    def __init__(self, most_blobs):
+    def __init__(self, most_blobs: int, registrations: Path | None) -> None:
         self.most_blobs = most_blobs
+        self.registrations = registrations
+        # By block hash, how many registrations a payload and its ancestors carry. So those of an orphaned payload are sent again.
+        self.carried: dict[str, int] = {}
         self.payloads = {GENESIS["blockHash"]: GENESIS}
-        self.building = {}
+        self.building: dict[str, tuple[dict[str, Any], list[bytes]]] = {}
         self.head = GENESIS
 
     def new_payload(self, payload, *_):
@@ -85,14 +92,22 @@ class Chain:
             payload["gasLimit"] = attributes["targetGasLimit"]
         if "slotNumber" in attributes:
             payload |= {"slotNumber": attributes["slotNumber"], "blockAccessList": "0xc0"}
-        payload["blockHash"] = block_hash(payload, attributes["parentBeaconBlockRoot"])
-        self.building[payload_id] = payload
+        registrations = self.all_registrations()
+        pending = registrations[self.carried.get(parent, 0) :]
+        requests = [PQ_REGISTRATION_TYPE + b"".join(pending)] if pending else []
+        payload["blockHash"] = block_hash(payload, attributes["parentBeaconBlockRoot"], requests)
+        self.carried[payload["blockHash"]] = len(registrations)
+        self.building[payload_id] = payload, requests
         while len(self.building) > KEPT:
             del self.building[next(iter(self.building))]
         return payload_id
 
+    def all_registrations(self) -> list[bytes]:
+        text = self.registrations.read_text() if self.registrations else ""
+        return [from_hex(line) for line in text.split("\n")[:-1]]
+
     def get_payload(self, payload_id):
-        payload = self.building[payload_id]
+        payload, requests = self.building[payload_id]
         blobs = int(payload["blockNumber"], 16) % (self.most_blobs + 1)
         bundle = {
             "commitments": [INFINITY] * blobs,
@@ -104,7 +119,7 @@ class Chain:
             "blockValue": "0x1",
             "blobsBundle": bundle,
             "shouldOverrideBuilder": False,
-            "executionRequests": [],
+            "executionRequests": ["0x" + request.hex() for request in requests],
         }
 
     def bodies(self, hashes):
@@ -134,8 +149,8 @@ def withdrawals_root(withdrawals: list[dict[str, str]]) -> bytes:
     return bytes(trie.root_hash)
 
 
-def block_hash(payload: dict[str, Any], parent_beacon_root: str) -> str:
-    """The hash of the header of a payload without transactions or execution requests."""
+def block_hash(payload: dict[str, Any], parent_beacon_root: str, requests: list[bytes]) -> str:
+    """The hash of the header of a payload without transactions."""
 
     def data(*names: str) -> list[bytes]:
         return [from_hex(payload[name]) for name in names]
@@ -144,13 +159,14 @@ def block_hash(payload: dict[str, Any], parent_beacon_root: str) -> str:
         return [int(payload[name], 16) for name in names]
 
     no_ommers, no_transactions = keccak(rlp.encode([])), HexaryTrie({}).root_hash
-    difficulty, nonce, no_requests = 0, bytes(8), hashlib.sha256().digest()
+    difficulty, nonce = 0, bytes(8)
+    requests_hash = hashlib.sha256(b"".join(hashlib.sha256(request).digest() for request in requests)).digest()
     fields = [*data("parentHash"), no_ommers, *data("feeRecipient", "stateRoot"), no_transactions]
     fields += [*data("receiptsRoot", "logsBloom"), difficulty]
     fields += numbers("blockNumber", "gasLimit", "gasUsed", "timestamp")
     fields += [*data("extraData", "prevRandao"), nonce, *numbers("baseFeePerGas")]
     fields += [withdrawals_root(payload["withdrawals"]), *numbers("blobGasUsed", "excessBlobGas")]
-    fields += [from_hex(parent_beacon_root), no_requests]
+    fields += [from_hex(parent_beacon_root), requests_hash]
     if "slotNumber" in payload:
         fields += [keccak(*data("blockAccessList")), *numbers("slotNumber")]
     return "0x" + bytes(keccak(rlp.encode(fields))).hex()
@@ -223,7 +239,8 @@ class Engine(http.server.BaseHTTPRequestHandler):
 def main():
     server = http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Engine)
     server.daemon_threads = True
-    server.chain = (Chain(int(sys.argv[3])), int(sys.argv[2]))
+    registrations = Path(sys.argv[4]) if sys.argv[4:] else None
+    server.chain = (Chain(int(sys.argv[3]), registrations), int(sys.argv[2]))
     server.serve_forever()
 
 
