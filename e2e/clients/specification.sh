@@ -1,48 +1,60 @@
 #!/usr/bin/env bash
-# Four nodes hold all 16 validators of a chain that the executable specification runs: specification.sh [PLAN]
+# Four nodes hold validators of a chain that the executable specification runs: specification.sh [PLAN]
 # The run passes if the specification refuses no message, and no duty or block is lost from epoch 1 on.
 #
 #   across-the-forks  (default) Fulu, then Gloas and Heze with empty slots, bids and withheld payloads; an exit under Gloas
 #   one-epoch-apart   Heze follows Gloas after one epoch; an exit under Heze
 #   same-epoch        Gloas and Heze begin in the same epoch; an exit under Heze
 #   payload-lacking   under Gloas and Heze, the beacon node of node 1 lacks each parent's payload
+#   izar              under Heze the nodes make and register post-quantum keys, then the dealer dies and Izar begins; needs curl and jq
 #
-#   PHALANX     the program; `stand_in` of testing/tools/ must lie beside it, or where STAND_IN says
+#   PHALANX     the program; `stand_in` of testing/tools/ must lie beside it, or where STAND_IN says, unless no signer needs it
 #   SIGNERS     how each node signs: own, client (the devnet's validator client), remote (its remote signer), or off
-#   SLOT_MS     12000 by default
+#   SLOT_MS     12000 by default, and 60000 for izar: a day's keys then have fewer leaves, and more time to reach the operators
+#   PQ_SIZE     for izar, the size flags of `suggest pq-keys`: --size=test-network --lifetime-days=1 by default
+#   IZAR_EPOCH  5 by default, and at most 15; the keys must be registered three epochs earlier
 #   KEEP_IN     a directory that gets the logs
 set -euo pipefail
 e2e=$(realpath "$(dirname "$(realpath "${BASH_SOURCE[0]}")")/..")
 
 plan=${1:-across-the-forks}
+validators=16 default_slot_ms=12000
 case $plan in
   # With one node off, every duty needs each of the three ways to sign.
   across-the-forks | one-epoch-apart | same-epoch) default_signers="own client remote off" has_exit=yes ;;
   payload-lacking) default_signers="own own own own" has_exit= ;;
-  *) sed -n '2,13s/^# \?//p' "$0" >&2 && exit 2 ;;
+  izar) default_signers="own own own own" has_exit='' validators=4 default_slot_ms=60000 ;;
+  *) sed -n '2,16s/^# \?//p' "$0" >&2 && exit 2 ;;
 esac
 read -ra signers <<<"${SIGNERS:-$default_signers}"
 phalanx=$(realpath "${PHALANX:-$e2e/../target/release/phalanx}")
 stand_in=$(realpath "${STAND_IN:-$(dirname "$phalanx")/stand_in}")
-for program in "$phalanx" "$stand_in"; do
+programs=("$phalanx")
+[[ ! ${signers[*]} =~ client|remote ]] || programs+=("$stand_in")
+for program in "${programs[@]}"; do
   [ -x "$program" ] || { echo "$program is missing: cargo build --release -p phalanx -p tools --bin phalanx --bin stand_in" >&2 && exit 2; }
 done
 python=$("$e2e/../.ci/specification")
 
-slot_ms=${SLOT_MS:-12000}
+slot_ms=${SLOT_MS:-$default_slot_ms}
+izar_epoch=${IZAR_EPOCH:-5}
 first_port=${BASE_PORT:-23000}
 recipient=0x1111111111111111111111111111111111111111
+# The withdrawal address in forks.py.
+owner=0xbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb
 genesis=$(($(date +%s) + 25))
 # The exit that plan.py expects.
 exiting_validator=0
 exit_epoch=3
 
 dir=$(mktemp -d)
+nodes=()
 stand_ins=()
 clean_up() {
   # shellcheck disable=SC2046
-  kill -9 $(jobs -p) 2>/dev/null || true
-  wait 2>/dev/null
+  { kill -9 $(jobs -p) || true; wait; } 2>/dev/null
+  # Post-quantum keys can take gigabytes.
+  find "$dir" -name '*.stock' -delete
   [ -z "${KEEP_IN:-}" ] || cp -r "$dir/." "$KEEP_IN"
   rm -rf "$dir"
 }
@@ -103,19 +115,25 @@ start_node() { # NODE SIGNER
     --p2p-tcp-address "$(peer "$node")" --p2p-peers "0=$(peer 0),1=$(peer 1),2=$(peer 2),3=$(peer 3)" --p2p-port-mapping=false \
     --monitoring-address "$(monitoring "$node")" --builder-api --builder-urls https://builder.example --log-color disable \
     >"$dir/node$node.log" 2>&1 </dev/null &
+  nodes[node]=$!
   if [ -n "$has_exit" ] && [ "$signer" != client ]; then
     sign_exit_when_due "$node" "${flags[@]}" &
   fi
 }
 
-"$phalanx" create cluster --cluster-dir "$dir" --num-validators 16 --insecure-keys --fee-recipient-addresses $recipient \
-  --withdrawal-addresses $recipient --testnet-name specification --testnet-fork-version 0x00000001 \
-  --testnet-capella-hard-fork 0x03000001 --testnet-chain-id 5 --testnet-genesis-timestamp $genesis >/dev/null
+"$phalanx" create cluster --cluster-dir "$dir" --num-validators $validators --insecure-keys --fee-recipient-addresses $recipient \
+  --withdrawal-addresses $owner --testnet-name specification --testnet-fork-version 0x00000001 \
+  --testnet-capella-hard-fork 0x03000001 --testnet-chain-id 1337 --testnet-genesis-timestamp $genesis >/dev/null
 "$python" -B "$e2e/clients/specification/main.py" "$plan" --lock "$dir/node0/cluster-lock.json" --genesis-time $genesis \
-  --slot-ms "$slot_ms" --first-port "$first_port" &
+  --slot-ms "$slot_ms" --first-port "$first_port" --izar-epoch "$izar_epoch" &
 chain=$!
 wait_for_port "$(beacon_node 3)"
 for node in 0 1 2 3; do start_node $node "${signers[node]}"; done
+if [ "$plan" = izar ]; then
+  # shellcheck source=specification/pq-keys.sh
+  . "$e2e/clients/specification/pq-keys.sh"
+  prepare_for_izar
+fi
 
 code=0
 wait $chain || code=1

@@ -7,7 +7,7 @@ from typing import Any
 
 import forks
 from eth_consensus_specs.utils import bls
-from forks import SLOTS_PER_EPOCH, SPECS, fulu, gloas, heze, root_of, spec_of
+from forks import SLOTS_PER_EPOCH, SPECS, fulu, gloas, heze, izar, root_of, spec_of
 from plan import Plan
 
 # The secret key of the chain's only builder.
@@ -20,6 +20,10 @@ def now_ms() -> int:
 
 def count_bits(bits: Any) -> int:
     return sum(map(bool, bits))
+
+
+def vote_id(data: Any, signature: bytes) -> bytes:
+    return root_of(data) + bytes(signature)
 
 
 @dataclass
@@ -41,6 +45,8 @@ class Pools:
     # By validator.
     exits: dict[int, Any] = field(default_factory=dict)
     fee_recipients: dict[int, bytes] = field(default_factory=dict)
+    # The requests of the registration contract that no payload has taken yet.
+    registrations: list = field(default_factory=list)
 
     def best_aggregates(self, slot: int) -> list:
         """The largest aggregate for each data and committee."""
@@ -48,6 +54,10 @@ class Pools:
         for aggregate in sorted(self.aggregates[slot], key=lambda each: count_bits(each.aggregation_bits)):
             best[root_of(aggregate.data), root_of(aggregate.committee_bits)] = aggregate
         return list(best.values())
+
+    def single_attestations(self, slots: range) -> list:
+        everyone = (single for committee in self.attestations.values() for single in committee.values())
+        return [single for single in everyone if int(single.data.slot) in slots]
 
 
 @dataclass(frozen=True)
@@ -60,27 +70,32 @@ class BuiltPayload:
 
 
 class Chain:
-    """Every validator is the cluster's, and the chain has none of their keys."""
+    """`keys` are the BLS keys of all validators. The chain has no secret key of the cluster."""
 
     def __init__(self, keys: list[bytes], plan: Plan) -> None:
         self.keys = keys
         self.plan = plan
         self.slot = 0
         self.revision = 0
-        forks.configure(plan.slot_ms, plan.fork_epochs)
+        forks.configure(plan.slot_ms, plan.fork_epochs, plan.izar_settings)
         forks.bridge_the_forks()
+        forks.bridge_checkpoints(self.state_at)
         forks.cache_signature_checks()
         for spec in SPECS:
             forks.cache_fork_choice(spec, lambda: self.revision)
 
-        self.genesis = forks.genesis_state(keys, plan.genesis_time)
-        block = fulu.BeaconBlock(state_root=root_of(self.genesis))
-        self.stores = {fulu: fulu.get_forkchoice_store(self.genesis, block)}
-        self.signed_blocks = {root_of(block): fulu.SignedBeaconBlock(message=block)}
+        self.genesis = forks.genesis_state(keys, plan.genesis_time, plan.small_validators)
+        first = plan.spec_at(0)
+        if first is heze:
+            self.genesis = forks.as_heze_genesis(self.genesis)
+        block = first.BeaconBlock(state_root=root_of(self.genesis))
+        self.stores = {first: first.get_forkchoice_store(self.genesis, block)}
+        self.signed_blocks = {root_of(block): first.SignedBeaconBlock(message=block)}
         self.announced_head = root_of(block)
         self.advanced_states: dict[tuple, Any] = {}
         self.pools = Pools()
-        self.included_aggregates: set[bytes] = set()
+        # The `vote_id` of each aggregate, or under Izar of each signature, that a block has included.
+        self.included_votes: set[bytes] = set()
         # The events that have not been sent yet, each as its topic and its data.
         self.events: list[tuple[str, dict]] = []
         # By the payload's block hash.
@@ -117,6 +132,13 @@ class Chain:
             root = self.store.blocks[root].parent_root
         return root
 
+    def dependent_root(self, epoch: int, lookahead: int) -> Any:
+        """The last block before the epoch that lies `lookahead` epochs back. The upgrade to Izar draws all duties again."""
+        first_slot = (epoch - lookahead) * SLOTS_PER_EPOCH
+        if self.spec_at(epoch * SLOTS_PER_EPOCH) is izar:
+            first_slot = max(first_slot, self.plan.fork_slot(izar))
+        return self.ancestor(first_slot - 1)
+
     def block_in(self, slot: int) -> Any:
         """The canonical block of a slot, or None."""
         block = self.store.blocks[self.ancestor(slot)]
@@ -138,6 +160,8 @@ class Chain:
     def upgrade_state(self, state: Any, spec: Any) -> Any:
         """Takes a state of the fork before `spec` to the first slot of `spec`."""
         spec.process_slots(state, spec.Slot(self.plan.fork_slot(spec)))
+        if spec is izar:
+            return izar.upgrade_to_izar(state)
         if spec is heze:
             return heze.upgrade_to_heze(state)
         state = gloas.upgrade_to_gloas(state)
@@ -173,9 +197,20 @@ class Chain:
             return
         last_slot = self.slot
         self.slot = slot
-        for aggregate in self.pools.best_aggregates(last_slot):
-            self.spec_at(slot).on_attestation(self.store, self.aggregate_for_slot(aggregate, slot))
+        self.count_votes(last_slot)
         self.note_change()
+
+    def count_votes(self, slot: int) -> None:
+        """Gives the fork choice the attestations of a slot that has ended."""
+        if self.spec_at(slot) is izar:
+            singles = self.pools.single_attestations(range(slot, slot + 1))
+            for attestation in izar.compute_block_attestations(self.state_at(self.slot), singles, []):
+                izar.on_attestation(self.store, attestation)
+            return
+        # Izar cannot verify BLS signatures.
+        spec = heze if self.spec_at(self.slot) is izar else self.spec_at(self.slot)
+        for aggregate in self.pools.best_aggregates(slot):
+            spec.on_attestation(self.store, self.aggregate_for_slot(aggregate, self.slot))
 
     def note_change(self) -> None:
         """Lets the fork choice run again, and announces a new head."""
@@ -185,14 +220,14 @@ class Chain:
             return
         self.announced_head = root
         block = self.store.blocks[root]
-        first_slot = int(block.slot) // SLOTS_PER_EPOCH * SLOTS_PER_EPOCH
+        epoch = int(block.slot) // SLOTS_PER_EPOCH
         event = {
             "slot": block.slot,
             "block": root,
             "state": block.state_root,
-            "epoch_transition": block.slot == first_slot,
+            "epoch_transition": block.slot == epoch * SLOTS_PER_EPOCH,
             "execution_optimistic": False,
-            "previous_duty_dependent_root": self.ancestor(first_slot - SLOTS_PER_EPOCH - 1),
-            "current_duty_dependent_root": self.ancestor(first_slot - 1),
+            "previous_duty_dependent_root": self.dependent_root(epoch, lookahead=1),
+            "current_duty_dependent_root": self.dependent_root(epoch, lookahead=0),
         }
         self.events.append(("head", event))

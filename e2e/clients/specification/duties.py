@@ -17,9 +17,10 @@ def epoch_state(chain: Chain, slot: int) -> Any:
 
 def committees(chain: Chain, slot: int) -> list[list[int]]:
     state = epoch_state(chain, slot)
-    count = gloas.get_committee_count_per_slot(state, gloas.Epoch(slot // SLOTS_PER_EPOCH))
+    spec = chain.spec_at(slot)
+    count = spec.get_committee_count_per_slot(state, gloas.Epoch(slot // SLOTS_PER_EPOCH))
     return [
-        [int(member) for member in gloas.get_beacon_committee(state, gloas.Slot(slot), gloas.CommitteeIndex(index))]
+        [int(member) for member in spec.get_beacon_committee(state, gloas.Slot(slot), gloas.CommitteeIndex(index))]
         for index in range(count)
     ]
 
@@ -29,12 +30,13 @@ def proposer(chain: Chain, slot: int) -> int:
 
 
 def payload_committee(chain: Chain, slot: int) -> set[int]:
-    return {int(member) for member in gloas.get_ptc(epoch_state(chain, slot), gloas.Slot(slot))}
+    return {int(member) for member in chain.spec_at(slot).get_ptc(epoch_state(chain, slot), gloas.Slot(slot))}
 
 
 def sync_committee(chain: Chain) -> list[int]:
+    """The committee of the genesis state serves for two periods, and no plan has sync duties after those."""
     indices = {validator.pubkey: index for index, validator in enumerate(chain.genesis.validators)}
-    return [indices[key] for key in chain.state_at(chain.slot).current_sync_committee.pubkeys]
+    return [indices[key] for key in chain.genesis.current_sync_committee.pubkeys]
 
 
 def attestation_data(chain: Chain, slot: int, node: int) -> Any:

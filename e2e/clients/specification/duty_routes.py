@@ -5,8 +5,8 @@ from typing import Any
 import duties
 import production
 from chain import Chain
-from encoding import Refused, from_hex, from_json, join_fields
-from forks import SLOTS_PER_EPOCH, fulu, gloas, heze
+from encoding import Refused, chunks, from_hex, from_json, join_fields
+from forks import SLOTS_PER_EPOCH, fulu, gloas, heze, izar
 from server import Answer, Request, route
 from ssz.byte_arrays import ByteList
 from ssz.container import Container
@@ -15,6 +15,7 @@ from state_routes import slots_of
 LOCAL_PAYLOAD_WEI = 10**16
 CONSENSUS_REWARD_WEI = 10**15
 DOMAIN_REQUEST_AUTH = "0x0b000001"
+VRF_NODE_BYTES = 40
 
 
 class AuthData(ByteList):
@@ -30,10 +31,11 @@ class BuilderRequestAuth(Container):
 
 def duties_answer(chain: Chain, epoch: int, entries: list[dict], lookahead: int = 1) -> dict:
     """The duties depend on the last block before the epoch that lies `lookahead` epochs back."""
+    validators = chain.state_at(chain.slot).validators
     return {
-        "dependent_root": chain.ancestor((epoch - lookahead) * SLOTS_PER_EPOCH - 1),
+        "dependent_root": chain.dependent_root(epoch, lookahead),
         "execution_optimistic": False,
-        "data": [{"pubkey": chain.keys[entry["validator_index"]], **entry} for entry in entries],
+        "data": [{"pubkey": validators[entry["validator_index"]].pubkey, **entry} for entry in entries],
     }
 
 
@@ -84,6 +86,8 @@ def payload_committee_duties(request: Request, epoch: str) -> dict:
 
 @route("POST", r"v1/validator/duties/sync/(\d+)")
 def sync_duties(request: Request, epoch: str) -> dict:
+    if request.chain.spec_at(int(epoch) * SLOTS_PER_EPOCH) is izar:
+        return duties_answer(request.chain, int(epoch), [])
     members = duties.sync_committee(request.chain)
     entries = []
     for member in requested_validators(request).intersection(members):
@@ -119,6 +123,7 @@ def payload_attestation_data(request: Request) -> dict | Answer:
 @route("GET", "v2/validator/aggregate_attestation")
 def aggregate(request: Request) -> dict:
     slot = int(request.query["slot"])
+    request.require_before_izar(slot, "aggregates")
     data_root = from_hex(request.query["attestation_data_root"])
     data = duties.aggregate(request.chain, slot, data_root, int(request.query["committee_index"]))
     if data is None:
@@ -129,6 +134,7 @@ def aggregate(request: Request) -> dict:
 @route("GET", "v1/validator/sync_committee_contribution")
 def contribution(request: Request) -> dict:
     slot = int(request.query["slot"])
+    request.require_before_izar(slot, "contributions")
     root = from_hex(request.query["beacon_block_root"])
     data = duties.contribution(request.chain, slot, root, int(request.query["subcommittee_index"]))
     if data is None:
@@ -145,7 +151,7 @@ def fulu_block(request: Request, slot: str) -> Answer:
 
 @route("POST", r"v4/validator/blocks/(\d+)")
 def block_with_bid(request: Request, slot: str) -> Answer:
-    order = read_order(request, int(slot), (gloas, heze))
+    order = read_order(request, int(slot), (gloas, heze, izar))
     request.require_fork_of(order.slot, "block request")
     fork = request.chain.spec_at(order.slot).fork
     settings = request.json()
@@ -165,15 +171,35 @@ def read_order(request: Request, slot: int, specs: tuple[Any, ...]) -> productio
     if request.chain.spec_at(slot) not in specs or slot <= request.chain.head_slot():
         raise Refused(400, "not a slot for this route")
     graffiti = from_hex(request.query.get("graffiti", "0x")).ljust(32, b"\0")
-    return production.Order(slot, from_hex(request.query["randao_reveal"]), graffiti, request.node)
+    reveal = from_hex(request.query["randao_reveal"])
+    if request.chain.spec_at(slot) is izar:
+        reveal = read_vrf_proof(request, slot, reveal)
+    return production.Order(slot, reveal, graffiti, request.node)
+
+
+def read_vrf_proof(request: Request, slot: int, reveal: bytes) -> Any:
+    if "skip_randao_verification" in request.query:
+        raise Refused(400, "Izar cannot skip the verification of the RANDAO reveal")
+    if len(reveal) != VRF_NODE_BYTES * izar.VRFProof.LENGTH:
+        request.fail(f"block request: the RANDAO reveal has {len(reveal)} bytes")
+    proof = izar.VRFProof(data=chunks(reveal, VRF_NODE_BYTES))
+    state = request.chain.state_at(slot)
+    if not izar.is_valid_vrf_proof(state, izar.get_beacon_proposer_index(state), izar.Slot(slot), proof):
+        request.fail("block request: the RANDAO reveal does not match the proposer's VRF root")
+    return proof
 
 
 def check_request_signature(request: Request, slot: int, signed: dict) -> None:
     """A builder would answer only a request that the slot's proposer has signed."""
     message = from_json(signed["message"], BuilderRequestAuth)
     domain = gloas.compute_domain(gloas.DomainType(DOMAIN_REQUEST_AUTH))
-    key = request.chain.keys[duties.proposer(request.chain, slot)]
-    if not gloas.bls.Verify(key, gloas.compute_signing_root(message, domain), from_hex(signed["signature"])):
+    spec = request.chain.spec_at(slot)
+    proposer = duties.proposer(request.chain, slot)
+    key = request.chain.state_at(slot).validators[proposer].pubkey
+    signature = from_hex(signed["signature"])
+    request.site.judge.note_leaf("request to a builder", slot, proposer, signature)
+    verify = izar.xmss_verify if spec is izar else spec.bls.Verify
+    if not verify(key, spec.compute_signing_root(message, domain), signature):
         request.site.faults["a request to a builder has a wrong signature"] += 1
 
 

@@ -35,7 +35,10 @@ def to_json(value: Any) -> Any:
 
 def from_json(value: Any, kind: Any) -> Any:
     """Accepts only the JSON that the Beacon API would write for the result."""
-    result = decode(parse_numbers(value), kind)
+    try:
+        result = decode(parse_numbers(value), kind)
+    except Exception as error:
+        raise Refused(400, f"not the JSON of a {kind.__name__}") from error
     if json.dumps(to_json(result), sort_keys=True) != json.dumps(value, sort_keys=True).lower():
         raise Refused(400, f"not the JSON of a {kind.__name__}")
     return result

@@ -1,19 +1,24 @@
-"""The executable specification of Fulu, Gloas and Heze, prepared for a chain that runs in real time across the forks."""
+"""The executable specification from Fulu to Izar, prepared for a chain that runs in real time across the forks."""
 
 import dataclasses
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from types import ModuleType
 from typing import Any
 
 from eth_consensus_specs.fulu import minimal as fulu
 from eth_consensus_specs.gloas import minimal as gloas
 from eth_consensus_specs.heze import minimal as heze
+from eth_consensus_specs.izar import minimal as izar
 from eth_consensus_specs.utils import bls
 
 # Oldest first. A fork's specification also stands for the fork.
-SPECS: tuple[Any, ...] = (fulu, gloas, heze)
+SPECS: tuple[Any, ...] = (fulu, gloas, heze, izar)
 SLOTS_PER_EPOCH = int(gloas.SLOTS_PER_EPOCH)
+# The preset has Goerli's, which Phalanx refuses for a test network.
+CHAIN_ID = 1337
+# The withdrawal address of every validator.
+OWNER = b"\xbb" * 20
 root_of = gloas.hash_tree_root
 
 
@@ -27,7 +32,7 @@ def forks_between(old: Any, new: Any) -> tuple[Any, ...]:
     return SPECS[SPECS.index(old) + 1 : SPECS.index(new) + 1]
 
 
-def configure(slot_ms: int, fork_epochs: dict[Any, int]) -> None:
+def configure(slot_ms: int, fork_epochs: dict[Any, int], izar_settings: dict[str, int]) -> None:
     """Lets all other forks begin at genesis, and lets validators exit from the first epoch on."""
     epochs = {f"{spec.fork.upper()}_FORK_EPOCH": epoch for spec, epoch in fork_epochs.items()}
     for spec in SPECS:
@@ -35,7 +40,9 @@ def configure(slot_ms: int, fork_epochs: dict[Any, int]) -> None:
         changes = {name: spec.Epoch(epochs.get(name, 0)) for name in names}
         changes["SLOT_DURATION_MS"] = spec.Uint64(slot_ms)
         changes["SHARD_COMMITTEE_PERIOD"] = spec.Epoch(0)
+        changes["DEPOSIT_CHAIN_ID"] = spec.Uint64(CHAIN_ID)
         spec.config = spec.config._replace(**changes)
+    izar.config = izar.config._replace(**{name: izar.Uint64(value) for name, value in izar_settings.items()})
 
 
 def bridge_the_forks() -> None:
@@ -43,7 +50,7 @@ def bridge_the_forks() -> None:
 
     The specification has one fork choice for each fork, and none that spans two.
     """
-    own_parent_status = {spec: spec.get_parent_payload_status for spec in (gloas, heze)}
+    own_parent_status = {spec: spec.get_parent_payload_status for spec in (gloas, heze, izar)}
     own_process_slots = {spec: spec.process_slots for spec in SPECS}
 
     def parent_status(store: Any, block: Any) -> Any:
@@ -55,9 +62,19 @@ def bridge_the_forks() -> None:
         if state.slot != slot:
             own_process_slots[spec_of(state)](state, slot)
 
-    for spec in (gloas, heze):
+    for spec in (gloas, heze, izar):
         spec.get_parent_payload_status = parent_status
         spec.process_slots = process_slots
+
+
+def bridge_checkpoints(state_at: Callable[[int, Any], Any]) -> None:
+    """Izar's fork choice advances checkpoints of Heze across the fork, which `process_slots` cannot do in place."""
+
+    def store_checkpoint_state(store: Any, target: Any) -> None:
+        if target not in store.checkpoint_states:
+            store.checkpoint_states[target] = state_at(int(target.epoch) * SLOTS_PER_EPOCH, target.root)
+
+    izar.store_target_checkpoint_state = store_checkpoint_state
 
 
 def cache_fork_choice(spec: Any, revision: Callable[[], int]) -> None:
@@ -140,23 +157,23 @@ def upgrade_store(old: Any, spec: Any) -> Any:
     )
 
 
-def genesis_state(keys: list[bytes], genesis_time: int) -> Any:
-    """A state of Fulu in which these validators are active."""
-    stake = fulu.MIN_ACTIVATION_BALANCE
+def genesis_state(keys: list[bytes], genesis_time: int, smaller: Collection[int] = ()) -> Any:
+    """A state of Fulu in which these validators are active. The `smaller` ones have 31 ETH."""
+    stakes = [fulu.Gwei((31 if index in smaller else 32) * 10**9) for index in range(len(keys))]
     validators = [
         fulu.Validator(
             pubkey=key,
-            withdrawal_credentials=b"\1" + bytes(11) + b"\xbb" * 20,
+            withdrawal_credentials=b"\1" + bytes(11) + OWNER,
             effective_balance=stake,
             exit_epoch=fulu.FAR_FUTURE_EPOCH,
             withdrawable_epoch=fulu.FAR_FUTURE_EPOCH,
         )
-        for key in keys
+        for key, stake in zip(keys, stakes, strict=True)
     ]
     state = fulu.BeaconState(
         genesis_time=genesis_time,
         validators=fulu.Validators(data=validators),
-        balances=fulu.Balances(data=[stake] * len(keys)),
+        balances=fulu.Balances(data=stakes),
         fork=fulu.Fork(
             previous_version=fulu.config.ELECTRA_FORK_VERSION, current_version=fulu.config.FULU_FORK_VERSION
         ),
@@ -173,4 +190,12 @@ def genesis_state(keys: list[bytes], genesis_time: int) -> Any:
     state.next_sync_committee = state.current_sync_committee
     proposers = [index for epoch in (0, 1) for index in fulu.get_beacon_proposer_indices(state, fulu.Epoch(epoch))]
     state.proposer_lookahead = type(state.proposer_lookahead)(data=proposers)
+    return state
+
+
+def as_heze_genesis(state: Any) -> Any:
+    """Upgrades a genesis state of Fulu. The genesis block of Heze is empty, so it has no payload to build on."""
+    state = heze.upgrade_to_heze(gloas.upgrade_to_gloas(state))
+    state.latest_block_header = heze.BeaconBlockHeader(body_root=root_of(heze.BeaconBlockBody()))
+    state.latest_execution_payload_bid = heze.ExecutionPayloadBid()
     return state

@@ -6,15 +6,18 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+import duties
 import forks
-from chain import BUILDER_KEY, Chain, now_ms
+from chain import BUILDER_KEY, Chain, now_ms, vote_id
 from encoding import Refused
-from forks import fulu, gloas, heze, root_of
+from forks import fulu, gloas, heze, izar, root_of
+from leaves import UsedLeaves
 from plan import WITHHELD
 
 ACCEPTED = "accepted"
 # Gossip ignores a message that may still become valid, such as an attestation for a block that has not arrived.
 IGNORED = "GossipIgnore"
+REMOVED_IN_IZAR = ("sync message", "contribution")
 
 
 @dataclass(frozen=True)
@@ -34,18 +37,29 @@ class Judge:
         self.chain = chain
         self.verdicts: list[Verdict] = []
         self.final_results: dict[tuple, str] = {}
+        self.leaves = UsedLeaves()
 
     def judge(self, kind: str, slot: int, signer: Any, message: Any, came_ms: int, check: Callable[[], None]) -> None:
         """Runs `check` once for each distinct message, and refuses the message if that fails."""
         key = (kind, root_of(message))
         result = self.final_results.get(key)
         if result is None:
-            result = run_check(check)
+            if kind in REMOVED_IN_IZAR and self.chain.spec_at(slot) is izar:
+                result = "Izar has no such message"
+            else:
+                self.note_leaf(kind, slot, signer, message.signature)
+                result = run_check(check)
             self.verdicts.append(Verdict(kind, int(slot), signer, result, self.chain.ms_into_slot(slot, came_ms)))
             if not result.startswith(IGNORED):
                 self.final_results[key] = result
         if result != ACCEPTED:
             raise Refused(400, result)
+
+    def note_leaf(self, kind: str, slot: int, signer: int | None, signature: bytes) -> None:
+        """A signature gives its leaf away even if the message is refused."""
+        if self.chain.spec_at(slot) is izar:
+            validator = duties.proposer(self.chain, int(slot)) if signer is None else signer
+            self.leaves.add(validator, signature, f"{kind} of slot {slot}")
 
     def gossip(self, slot: int, topic: str, *arguments: Any, statuses_in: tuple[Any, ...] = ()) -> None:
         """Runs a topic's conditions as if no message had been seen, so that none of them is skipped.
@@ -66,11 +80,12 @@ class Judge:
         validator = int(attestation.attester_index)
 
         def check() -> None:
-            committees = gloas.get_committee_count_per_slot(self.chain.state_at(self.chain.slot), data.target.epoch)
-            subnet = gloas.compute_subnet_for_attestation(committees, data.slot, attestation.committee_index)
-            self.gossip(
-                data.slot, "beacon_attestation", attestation, gloas.Uint64(came_ms), subnet, statuses_in=(gloas, heze)
-            )
+            spec = self.chain.spec_at(data.slot)
+            state = duties.epoch_state(self.chain, min(int(data.slot), self.chain.slot + 1))
+            committees = spec.get_committee_count_per_slot(state, data.target.epoch)
+            subnet = spec.compute_subnet_for_attestation(committees, data.slot, attestation.committee_index)
+            arguments = (attestation, gloas.Uint64(came_ms), subnet)
+            self.gossip(data.slot, "beacon_attestation", *arguments, statuses_in=(gloas, heze, izar))
             self.chain.pools.attestations[root_of(data), int(attestation.committee_index)][validator] = attestation
 
         self.judge("attestation", data.slot, validator, attestation, came_ms, check)
@@ -89,7 +104,7 @@ class Judge:
         validator = int(message.validator_index)
 
         def check() -> None:
-            state = self.chain.state_at(self.chain.slot)
+            state = duties.epoch_state(self.chain, min(int(message.slot), self.chain.slot))
             subnet = min(gloas.compute_subnets_for_sync_committee(state, message.slot, message.validator_index))
             self.gossip(message.slot, "sync_committee_message", message, gloas.Uint64(came_ms), subnet)
             self.chain.pools.sync_messages[int(message.slot), message.beacon_block_root][validator] = message
@@ -115,7 +130,10 @@ class Judge:
             self.gossip(slot, "payload_attestation_message", message, gloas.Uint64(came_ms))
             # Gossip has judged the time of arrival. The fork choice would judge the time at which this server gets to it.
             spec = self.chain.spec_at(slot)
-            spec.on_payload_attestation_message(self.chain.stores[spec], message, is_from_block=True)
+            if spec is not izar:
+                spec.on_payload_attestation_message(self.chain.stores[spec], message, is_from_block=True)
+            elif slot == self.chain.slot:
+                izar.on_payload_attestation_message(self.chain.store, message)
             self.chain.pools.payload_attestations[int(slot)][validator] = message
 
         self.judge("payload attestation", slot, validator, message, came_ms, check)
@@ -127,7 +145,9 @@ class Judge:
         def check() -> None:
             spec = self.chain.spec_at(slot)
             assert spec is not fulu, "the slot is before Gloas"
-            # Preferences for a fork's first epoch come before the fork.
+            if spec is izar and spec not in self.chain.stores:
+                raise izar.GossipIgnore("the proposers of Izar are unknown before the fork")
+            # Preferences for the first epoch of any other fork come before the fork.
             store = self.chain.stores.get(spec) or forks.upgrade_store(self.chain.store, spec)
             spec.validate_proposer_preferences_gossip(forks.nothing_seen(spec), store, signed, spec.Uint64(came_ms))
             self.chain.pools.preferences.setdefault((slot, preferences.dependent_root), preferences)
@@ -154,7 +174,8 @@ class Judge:
             self.chain.spec_at(block.slot).on_block(self.chain.store, signed)
             self.chain.signed_blocks[root] = signed
             for aggregate in block.body.attestations:
-                self.chain.included_aggregates.add(root_of(aggregate.data) + bytes(aggregate.signature))
+                signatures = aggregate.signature if forks.spec_of(block) is izar else [aggregate.signature]
+                self.chain.included_votes.update(vote_id(aggregate.data, signature) for signature in signatures)
             self.chain.events.append(("block", {"slot": block.slot, "block": root, "execution_optimistic": False}))
             self.chain.note_change()
             if root in self.chain.builder_envelopes and self.chain.plan.incidents.get(block.slot) != WITHHELD:
@@ -191,6 +212,8 @@ class Judge:
         self.gossip(slot, "execution_payload_envelope", signed)
         self.chain.spec_at(slot).on_execution_payload_envelope(self.chain.store, signed)
         self.chain.envelopes[root] = signed
+        taken = list(getattr(signed.message.execution_requests, "validator_pq_registrations", ()))
+        self.chain.pools.registrations = [each for each in self.chain.pools.registrations if each not in taken]
         self.chain.payload_arrival_ms[root] = self.chain.ms_into_slot(slot, came_ms)
         self.chain.events.append(("execution_payload_available", {"slot": slot, "block_root": root}))
         self.chain.note_change()

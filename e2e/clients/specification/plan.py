@@ -1,9 +1,9 @@
 """What happens in which slot of a run."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
-from forks import SLOTS_PER_EPOCH, SPECS, fulu, gloas, heze
+from forks import SLOTS_PER_EPOCH, SPECS, fulu, gloas, heze, izar
 
 NO_BLOCK = "no block"
 BID = "a builder's bid"
@@ -22,12 +22,29 @@ class Plan:
     last_epoch: int
     incidents: dict[int, str]
     exiting_validator: int | None
+    # The chain runs these validators itself. Their indices follow those of the cluster lock.
+    solo_validators: range = range(0)
+    # The solo validator that the cluster takes over at Izar.
+    joining_validator: int | None = None
+    # These have less stake than the others, which keeps them outside Izar's core.
+    small_validators: tuple[int, ...] = ()
+    izar_settings: dict[str, int] = field(default_factory=dict)
+
+    @property
+    def specs(self) -> list[Any]:
+        """The scheduled forks, oldest first."""
+        return [spec for spec in SPECS if spec in self.fork_epochs]
 
     def fork_slot(self, spec: Any) -> int:
         return self.fork_epochs[spec] * SLOTS_PER_EPOCH
 
     def spec_at(self, slot: int) -> Any:
-        return next(spec for spec in reversed(SPECS) if self.fork_slot(spec) <= slot)
+        return next(spec for spec in reversed(self.specs) if self.fork_slot(spec) <= slot)
+
+    def is_solo(self, validator: int, slot: int) -> bool:
+        """Whether the chain signs for a validator in this slot. If not, the cluster must."""
+        has_joined = validator == self.joining_validator and self.spec_at(slot) is izar
+        return validator in self.solo_validators and not has_joined
 
     @property
     def end_slot(self) -> int:
@@ -64,6 +81,27 @@ def payload_lacking(genesis_time: int, slot_ms: int) -> Plan:
     incidents = dict.fromkeys(range(10, 23), PAYLOAD_LACKING)
     epochs = {fulu: 0, gloas: 1, heze: 2}
     return Plan(genesis_time, slot_ms, epochs, last_epoch=2, incidents=incidents, exiting_validator=None)
+
+
+def into_izar(genesis_time: int, slot_ms: int, izar_epoch: int) -> Plan:
+    """The chain starts at Heze. Under Izar the cluster has validators 0 to 4, of which it must make and register the keys.
+
+    Three of them are in the core of eight, so the chain cannot finalize without them. In each epoch, one of the other
+    two is in the orbit and one rests.
+    """
+    return Plan(
+        genesis_time,
+        slot_ms,
+        {fulu: 0, gloas: 0, heze: 0, izar: izar_epoch},
+        # The upgrade draws the duties of two epochs. The third is the first ordinary one.
+        last_epoch=izar_epoch + 2,
+        incidents={},
+        exiting_validator=None,
+        solo_validators=range(4, 10),
+        joining_validator=4,
+        small_validators=(2, 3),
+        izar_settings={"CORE_SIZE": 8, "ORBIT_SIZE": 1},
+    )
 
 
 PLANS = {

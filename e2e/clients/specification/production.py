@@ -1,15 +1,15 @@
 """Assembles blocks, and plays the chain's builder.
 
-Blocks hold only the cluster's aggregates and contributions, so the chain finalizes only if those are right.
+Blocks hold only what validators have submitted, so the chain finalizes only if the cluster's messages are right.
 """
 
 from dataclasses import dataclass
 from typing import Any
 
-from chain import BUILDER_KEY, BuiltPayload, Chain, count_bits
+from chain import BUILDER_KEY, BuiltPayload, Chain, count_bits, vote_id
 from encoding import Refused
 from eth_consensus_specs.utils import bls
-from forks import SLOTS_PER_EPOCH, fulu, gloas, heze, root_of
+from forks import SLOTS_PER_EPOCH, fulu, gloas, heze, izar, root_of
 from plan import BID, NO_BLOCK, WITHHELD
 
 BID_GWEI = 50_000_000
@@ -24,7 +24,8 @@ class Order:
     """A beacon node's request for a block."""
 
     slot: int
-    randao_reveal: bytes
+    # A BLS signature, or under Izar a VRF proof.
+    randao_reveal: Any
     graffiti: bytes
     node: int
 
@@ -51,7 +52,8 @@ def produce_with_bid(chain: Chain, order: Order, wants_bids: bool) -> tuple[Any,
     head = chain.head()
     state = chain.state_at(slot)
     block = begin_block(chain, order, state)
-    add_payload_attestations(chain, block, state)
+    if spec is not izar:
+        add_payload_attestations(chain, block, state)
 
     parent_hash = state.latest_block_hash
     has_parents_payload = not chain.plan.lacks_payload(order.node, slot)
@@ -59,10 +61,11 @@ def produce_with_bid(chain: Chain, order: Order, wants_bids: bool) -> tuple[Any,
         parent_hash = state.latest_execution_payload_bid.block_hash
         # The first block of a fork carries its parent's requests in the new container.
         parents = chain.store.payloads[head.root].execution_requests
-        fields = {name: getattr(parents, name) for name in type(parents).model_fields}
-        block.body.parent_execution_requests = spec.ExecutionRequests(**fields)
+        listed = chain.spec_at(chain.head_slot()).get_execution_requests_list(parents)
+        block.body.parent_execution_requests = spec.get_execution_requests(listed)
 
-    dependent_root = spec.get_shuffling_dependent_root(chain.store, head.root, spec.Epoch(slot // SLOTS_PER_EPOCH))
+    find_dependent_root = izar.get_proposer_dependent_root if spec is izar else spec.get_shuffling_dependent_root
+    dependent_root = find_dependent_root(chain.store, head.root, spec.Epoch(slot // SLOTS_PER_EPOCH))
     preferences = chain.pools.preferences.get((slot, dependent_root))
     recipient = chain.pools.fee_recipients.get(int(block.proposer_index), bytes(20))
     if preferences is not None:
@@ -83,7 +86,7 @@ def produce_with_bid(chain: Chain, order: Order, wants_bids: bool) -> tuple[Any,
     payload.slot_number = slot
     payload.block_access_list = type(payload.block_access_list).decode_bytes(b"\xc0" * 70)
     payload.withdrawals = expected_withdrawals(spec, state, parent_hash, block.body.parent_execution_requests)
-    requests = make_requests(spec, slot)
+    requests = make_requests(spec, slot, chain.pools.registrations)
     payload.block_hash = spec.compute_execution_block_hash(payload, head.root, requests)
 
     bid = spec.ExecutionPayloadBid(
@@ -99,7 +102,7 @@ def produce_with_bid(chain: Chain, order: Order, wants_bids: bool) -> tuple[Any,
         execution_requests_root=root_of(requests),
         blob_kzg_commitments=spec.BlobKZGCommitments(data=[bytes([slot, order.node]) * 24 for _ in blobs]),
     )
-    signature = bls.G2_POINT_AT_INFINITY
+    signature = izar.XMSSSignature() if spec is izar else bls.G2_POINT_AT_INFINITY
     if builder_wins:
         signature = spec.get_execution_payload_bid_signature(state, bid, BUILDER_KEY)
     block.body.signed_execution_payload_bid = spec.SignedExecutionPayloadBid(message=bid, signature=signature)
@@ -129,12 +132,14 @@ def expected_withdrawals(spec: Any, state: Any, parent_hash: bytes, parent_reque
     return state.payload_expected_withdrawals
 
 
-def make_requests(spec: Any, slot: int) -> Any:
-    """No builder or validator has these keys. The requests only fill the containers."""
+def make_requests(spec: Any, slot: int, registrations: list) -> Any:
+    """Apart from `registrations`, the requests only fill the containers: no builder or validator has their key."""
     key = bytes([slot]) * 48
     requests = spec.ExecutionRequests()
     requests.builder_exits.append(spec.BuilderExitRequest(pubkey=key))
-    if spec is heze:
+    if spec in (heze, izar):
+        for registration in registrations:
+            requests.validator_pq_registrations.append(registration)
         requests.validator_pq_registrations.append(
             heze.ValidatorPQRegistrationRequest(validator_pubkey=key, pq_data=bytes(range(80)), sweep_threshold=2048)
         )
@@ -152,27 +157,43 @@ def begin_block(chain: Chain, order: Order, state: Any) -> Any:
     block = spec.BeaconBlock(slot=slot, proposer_index=spec.get_beacon_proposer_index(state), parent_root=parent)
     block.body.randao_reveal = order.randao_reveal
     block.body.graffiti = order.graffiti
-    if spec is not heze:
+    if spec in (fulu, gloas):
         block.body.eth1_data = state.eth1_data
+    if spec is izar:
+        add_single_attestations(chain, block, state)
+    else:
+        add_bls_messages(chain, block, state)
+    return block
 
+
+def add_single_attestations(chain: Chain, block: Any, state: Any) -> None:
+    singles = chain.pools.single_attestations(range(chain.plan.fork_slot(izar), int(block.slot)))
+    waiting = [single for single in singles if vote_id(single.data, single.signature) not in chain.included_votes]
+    block.body.attestations = izar.Attestations(data=izar.compute_block_attestations(state, waiting, []))
+
+
+def add_bls_messages(chain: Chain, block: Any, state: Any) -> None:
+    """Adds the aggregates, the exits and the sync aggregate."""
+    slot = int(block.slot)
+    spec = chain.spec_at(slot)
     for earlier in range(max(slot - 4, 0), slot):
         if not can_verify(chain, state, earlier):
             continue
         for aggregate in chain.pools.best_aggregates(earlier):
-            if root_of(aggregate.data) + bytes(aggregate.signature) not in chain.included_aggregates:
+            if vote_id(aggregate.data, aggregate.signature) not in chain.included_votes:
                 block.body.attestations.append(chain.aggregate_for_slot(aggregate, slot))
 
     for validator, signed_exit in chain.pools.exits.items():
         if state.validators[validator].exit_epoch == spec.FAR_FUTURE_EPOCH:
             block.body.voluntary_exits.append(signed_exit)
 
-    by_size = sorted(chain.pools.contributions[slot - 1, parent], key=lambda each: count_bits(each.aggregation_bits))
+    contributions = chain.pools.contributions[slot - 1, block.parent_root]
+    by_size = sorted(contributions, key=lambda each: count_bits(each.aggregation_bits))
     largest = {contribution.subcommittee_index: contribution for contribution in by_size}
     if largest and can_verify(chain, state, slot - 1):
         spec.process_sync_committee_contributions(block, list(largest.values()))
     else:
         block.body.sync_aggregate.sync_committee_signature = bls.G2_POINT_AT_INFINITY
-    return block
 
 
 def can_verify(chain: Chain, state: Any, slot: int) -> bool:

@@ -2,42 +2,56 @@
 
 import statistics
 from collections import Counter
+from typing import Any
 
 import duties
-from chain import Chain
-from forks import SLOTS_PER_EPOCH, SPECS, fulu, gloas
+from chain import Chain, vote_id
+from forks import SLOTS_PER_EPOCH, fulu, gloas, izar
 from judge import ACCEPTED, IGNORED
 from plan import BID, NO_BLOCK, WITHHELD
 from server import Site
 
+# A key may lack the leaves for these, so under Izar they are counted but may be missed.
+OPTIONAL_IN_IZAR = ("payload attestation", "preferences")
+
 
 def signers_due(chain: Chain, slot: int) -> dict[str, set]:
-    """Who must sign each kind of message in a slot. The committees are so small that every member aggregates."""
-    attesters = {member for committee in duties.committees(chain, slot) for member in committee}
-    sync_members = duties.sync_committee(chain)
-    contributors = {(member, position // duties.SYNC_SUBCOMMITTEE_SIZE) for position, member in enumerate(sync_members)}
-    proposer = duties.proposer(chain, slot)
-    due: dict[str, set] = {
-        "attestation": attesters,
-        "aggregate": attesters,
-        "sync message": set(sync_members),
-        "contribution": contributors,
-    }
+    """Who in the cluster must sign each kind of message in a slot. The committees are so small that every member aggregates."""
+    ours = cluster_validators(chain, slot)
+    spec = chain.spec_at(slot)
+    attesters = {member for committee in duties.committees(chain, slot) for member in committee} & ours
+    proposers = {duties.proposer(chain, slot)} & ours
+    due: dict[str, set] = {"attestation": attesters}
+    if spec is not izar:
+        due["aggregate"] = attesters
+    # Sync messages are for the next slot's block.
+    if chain.spec_at(slot + 1) is not izar:
+        seats = [(member, seat) for seat, member in enumerate(duties.sync_committee(chain)) if member in ours]
+        due["sync message"] = {member for member, _ in seats}
+        due["contribution"] = {(member, seat // duties.SYNC_SUBCOMMITTEE_SIZE) for member, seat in seats}
     if chain.plan.incidents.get(slot) != NO_BLOCK:
-        due["block"] = {proposer}
-    if chain.spec_at(slot) is fulu:
+        due["block"] = proposers
+    if spec is fulu:
         return due
-    due["preferences"] = {proposer}
+    # The first proposer of Izar is known only when its slot has begun.
+    if spec is not izar or slot > chain.plan.fork_slot(izar):
+        due["preferences"] = proposers
     block = chain.block_in(slot)
     if block is not None:
-        due["payload attestation"] = duties.payload_committee(chain, slot)
-        if block.body.signed_execution_payload_bid.message.builder_index == gloas.BUILDER_INDEX_SELF_BUILD:
+        due["payload attestation"] = duties.payload_committee(chain, slot) & ours
+        builder = block.body.signed_execution_payload_bid.message.builder_index
+        if proposers and builder == gloas.BUILDER_INDEX_SELF_BUILD:
             due["envelope"] = {None}
     return due
 
 
-def count_duties(site: Site, fork: str, slots: list[int]) -> list[str]:
+def cluster_validators(chain: Chain, slot: int) -> set[int]:
+    return {index for index in range(len(chain.keys)) if not chain.plan.is_solo(index, slot)}
+
+
+def count_duties(site: Site, spec: Any, slots: list[int]) -> list[str]:
     """Prints a line for each kind of duty, and returns the failures."""
+    fork = spec.fork.title()
     due: dict[str, set] = {}
     for slot in slots:
         for kind, signers in signers_due(site.chain, slot).items():
@@ -45,12 +59,14 @@ def count_duties(site: Site, fork: str, slots: list[int]) -> list[str]:
     accepted = [verdict for verdict in site.judge.verdicts if verdict.result == ACCEPTED and verdict.slot in slots]
     failures = []
     for kind, wanted in due.items():
-        verdicts = [verdict for verdict in accepted if verdict.kind == kind]
+        verdicts = [
+            verdict for verdict in accepted if verdict.kind == kind and (verdict.slot, verdict.signer) in wanted
+        ]
         missed = wanted - {(verdict.slot, verdict.signer) for verdict in verdicts}
         times = [verdict.ms_into_slot for verdict in verdicts] or [0]
         counts = f"{len(wanted) - len(missed):4} of {len(wanted):4}"
         print(f"{fork:5} {kind:19} {counts}; {statistics.median(times):6.0f} ms into the slot, at most {max(times):6}")
-        if missed:
+        if missed and not (spec is izar and kind in OPTIONAL_IN_IZAR):
             failures.append(f"{fork}, {kind}: missed in slots {sorted({slot for slot, _ in missed})}")
     return failures
 
@@ -79,6 +95,31 @@ def check_chain(chain: Chain) -> list[str]:
     return failures
 
 
+def check_izar(site: Site) -> list[str]:
+    """Prints the places of the cluster's validators in each epoch of Izar, and returns the failures."""
+    chain = site.chain
+    slots = range(chain.plan.fork_slot(izar), chain.plan.end_slot)
+    failures = list(site.judge.leaves.reuses)
+    for slot in slots[::SLOTS_PER_EPOCH]:
+        epoch = slot // SLOTS_PER_EPOCH
+        attesting = izar.get_attesting_set(duties.epoch_state(chain, slot), izar.Epoch(epoch))
+        ours = cluster_validators(chain, slot)
+        core, orbit = (ours.intersection(map(int, indices)) for indices in (attesting.core, attesting.orbit))
+        resting = ours - core - orbit
+        print(f"epoch {epoch}: core {sorted(core)}, orbit {sorted(orbit)}, resting {sorted(resting)}")
+        if not (core and orbit and resting):
+            failures.append(f"in epoch {epoch}, the cluster's validators are not spread over core, orbit and rest")
+
+    # The block after the last slot may come too late for the report.
+    for single in chain.pools.single_attestations(slots[:-1]):
+        if vote_id(single.data, single.signature) not in chain.included_votes:
+            failures.append(
+                f"no block has the attestation of validator {single.attester_index} in slot {single.data.slot}"
+            )
+    print(f"{len(site.judge.leaves)} leaves used, {len(site.judge.leaves.reuses)} used again")
+    return failures
+
+
 def check_messages(site: Site) -> list[str]:
     results = Counter((verdict.kind, verdict.result) for verdict in site.judge.verdicts if verdict.result != ACCEPTED)
     print(f"{len(site.judge.final_results)} messages judged")
@@ -97,9 +138,11 @@ def print_report(site: Site) -> bool:
     """Returns whether the run has passed. The nodes start in epoch 0, so that epoch does not count."""
     plan = site.chain.plan
     failures = []
-    for spec in SPECS:
+    for spec in plan.specs:
         slots = [slot for slot in range(SLOTS_PER_EPOCH, plan.end_slot) if plan.spec_at(slot) is spec]
-        failures += count_duties(site, spec.fork.title(), slots)
+        failures += count_duties(site, spec, slots)
+    if izar in plan.specs:
+        failures += check_izar(site)
     failures += check_chain(site.chain)
     failures += check_messages(site)
     if site.unknown_routes:

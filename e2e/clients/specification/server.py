@@ -9,12 +9,12 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any
+from typing import Any, NoReturn
 from urllib.parse import parse_qsl, urlsplit
 
 from chain import Chain, now_ms
 from encoding import Refused, to_json
-from forks import SPECS
+from forks import SPECS, izar
 from judge import Judge
 
 
@@ -53,7 +53,14 @@ class Request:
         return self.site.chain
 
     def json(self) -> Any:
+        if self.headers["Content-Type"] == "application/octet-stream":
+            raise Refused(415, "this route takes only JSON")
         return json.loads(self.body)
+
+    def fail(self, fault: str) -> NoReturn:
+        """Refuses the request, and fails the run."""
+        self.site.faults[fault] += 1
+        raise Refused(400, fault)
 
     def named_fork(self) -> Any:
         return {spec.fork: spec for spec in SPECS}[self.headers["Eth-Consensus-Version"]]
@@ -62,9 +69,11 @@ class Request:
         """Fails the run unless the request's header names the fork of this slot."""
         named, expected = self.named_fork(), self.chain.spec_at(slot)
         if named is not expected:
-            message = f"the header names {named.fork} for a slot of {expected.fork}"
-            self.site.faults[f"{what}: {message}"] += 1
-            raise Refused(400, message)
+            self.fail(f"{what}: the header names {named.fork} for a slot of {expected.fork}")
+
+    def require_before_izar(self, slot: int, what: str) -> None:
+        if self.chain.spec_at(slot) is izar:
+            self.fail(f"Izar has no {what}")
 
 
 @dataclass(frozen=True)

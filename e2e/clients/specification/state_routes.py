@@ -5,8 +5,10 @@ from typing import Any
 import duties
 from chain import Chain
 from encoding import Refused, chunks, from_hex, to_json
-from forks import SLOTS_PER_EPOCH, gloas, heze
+from forks import SLOTS_PER_EPOCH, gloas, heze, izar, spec_of
 from server import Request, route
+
+XMSS_KEY_BYTES = 40
 
 
 def found(data: Any, **fields: Any) -> dict:
@@ -16,6 +18,8 @@ def found(data: Any, **fields: Any) -> dict:
 def slots_of(chain: Chain, epoch: int) -> range:
     if epoch > chain.slot // SLOTS_PER_EPOCH + 1:
         raise Refused(400, "the epoch is too far ahead")
+    if chain.spec_at(epoch * SLOTS_PER_EPOCH) is izar and chain.spec_at(chain.slot) is not izar:
+        raise Refused(503, "the duties of Izar are unknown before the fork")
     return range(epoch * SLOTS_PER_EPOCH, (epoch + 1) * SLOTS_PER_EPOCH)
 
 
@@ -40,13 +44,23 @@ def find_block_root(chain: Chain, name: str) -> Any:
 def find_state(chain: Chain, name: str) -> Any:
     if name.isdigit():
         return chain.state_at(int(name), chain.ancestor(int(name)))
+    if name == "finalized":
+        checkpoint = chain.store.finalized_checkpoint
+        return chain.state_at(int(checkpoint.epoch) * SLOTS_PER_EPOCH, checkpoint.root)
     return chain.state_at(chain.slot)
 
 
 @route("GET", "v1/config/spec")
-def configuration(_request: Request) -> dict:
-    preset = {name: value for name, value in vars(heze).items() if name.isupper() and isinstance(value, int | bytes)}
-    return {"data": {**preset, **heze.config._asdict(), "CONFIG_NAME": "specification"}}
+def configuration(request: Request) -> dict:
+    newest = request.chain.plan.specs[-1]
+    preset = {name: value for name, value in vars(newest).items() if name.isupper() and isinstance(value, int | bytes)}
+    # Izar drops some settings that Heze still needs.
+    return {"data": {**preset, **heze.config._asdict(), **newest.config._asdict(), "CONFIG_NAME": "specification"}}
+
+
+@route("GET", "v1/config/deposit_contract")
+def deposit_contract(_request: Request) -> dict:
+    return {"data": {"chain_id": heze.config.DEPOSIT_CHAIN_ID, "address": heze.config.DEPOSIT_CONTRACT_ADDRESS}}
 
 
 @route("GET", "v1/beacon/genesis")
@@ -131,6 +145,8 @@ def validator(request: Request, name: str, validator_id: str) -> dict:
 
 def describe_validators(state: Any, ids: list[str]) -> list[dict]:
     """An empty list of ids stands for all validators. A run ends before any validator has left."""
+    if spec_of(state) is not izar and any(len(each) == len("0x") + 2 * XMSS_KEY_BYTES for each in ids):
+        raise Refused(500, "a key must have 48 bytes")
     described = []
     for index, entry in enumerate(state.validators):
         if ids and str(index) not in ids and to_json(entry.pubkey) not in ids:
@@ -138,6 +154,15 @@ def describe_validators(state: Any, ids: list[str]) -> list[dict]:
         status = "active_ongoing" if entry.exit_epoch == gloas.FAR_FUTURE_EPOCH else "active_exiting"
         described.append({"index": index, "balance": state.balances[index], "status": status, "validator": entry})
     return described
+
+
+@route("GET", r"v1/beacon/states/(\w+)/(validator_pq_registrations|pending_consolidations)")
+def state_list(request: Request, name: str, field: str) -> dict:
+    state = find_state(request.chain, name)
+    fork = spec_of(state).fork
+    if field not in type(state).model_fields:
+        raise Refused(400, f"a state of {fork} has no {field}")
+    return found(getattr(state, field), version=fork)
 
 
 @route("GET", r"v1/beacon/states/(\w+)/finality_checkpoints")
@@ -167,5 +192,7 @@ def committees(request: Request) -> dict:
 
 @route("GET", r"v1/beacon/states/\w+/sync_committees")
 def sync_committees(request: Request) -> dict:
+    if request.chain.spec_at(request.chain.slot) is izar:
+        raise Refused(400, "Izar has no sync committee duties")
     members = duties.sync_committee(request.chain)
     return found({"validators": members, "validator_aggregates": chunks(members, duties.SYNC_SUBCOMMITTEE_SIZE)})

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from encoding import Refused, chunks, from_hex, from_json, split_fields
-from forks import fulu, gloas
+from forks import fulu, gloas, izar
 from server import Answer, Request, error_answer, route
 
 PROOF_BYTES = 48
@@ -18,6 +18,8 @@ def submit_all(
     """Judges each message of a list. With `slot_of`, the request's header must name the fork of that slot."""
     site = request.site
     spec = gloas if slot_of is None else request.named_fork()
+    if spec is izar and kind == "SignedAggregateAndProof":
+        request.fail("Izar has no aggregates")
     failures = []
     for position, item in enumerate(request.json()):
         text = spec.fork + json.dumps(item)
@@ -77,6 +79,7 @@ def preferences(request: Request) -> Answer:
 
 @route("POST", "v1/beacon/pool/voluntary_exits")
 def voluntary_exit(request: Request) -> None:
+    request.require_before_izar(request.chain.slot, "signed exits")
     request.site.judge.on_exit(from_json(request.json(), gloas.SignedVoluntaryExit), request.came_ms)
 
 
