@@ -232,7 +232,9 @@ class Examination:
         )
         self.browser.press("#problems code", "")
         self.require("getSelection().toString().trim()", command.strip())
-        self.require("[...document.querySelector('#problems code').getClientRects()].every((it) => it.right <= innerWidth)")
+        self.require(
+            "[...document.querySelector('#problems code').getClientRects()].every((it) => it.right <= innerWidth)"
+        )
         self.require("document.documentElement.scrollWidth <= innerWidth")
 
         self.browser.run(TOLD % SHORT_EPOCHS)
@@ -259,7 +261,10 @@ class Examination:
         self.browser.run(TOLD % "told.duties = told.duties.filter((it) => it.kind !== 'proposer')")
         self.require(focused, "attester")
 
-        self.browser.run(TOLD % "told.duties = Array.from({ length: 30 }, (_, ago) => ({ ...told.duties[0], slot: told.slot - ago }))")
+        self.browser.run(
+            TOLD
+            % "told.duties = Array.from({ length: 30 }, (_, ago) => ({ ...told.duties[0], slot: told.slot - ago }))"
+        )
         self.browser.press("#grid .row .slot:last-child button", LEFT * 15)
         self.require(
             "document.activeElement.getBoundingClientRect().left + 1 >= document.querySelector('#grid .label').getBoundingClientRect().right"
