@@ -185,7 +185,7 @@ step_lapses() {
 step_specification() {
   local plan
   build
-  for plan in across-the-forks one-epoch-apart same-epoch payload-lacking; do
+  for plan in across-the-forks one-epoch-apart same-epoch payload-lacking izar; do
     PHALANX=target/debug/phalanx .ci/in-wall-time bash e2e/clients/specification.sh $plan
   done
 }
