@@ -10,8 +10,8 @@
 #
 #   PHALANX     the program; `stand_in` of testing/tools/ must lie beside it, or where STAND_IN says, unless no signer needs it
 #   SIGNERS     how each node signs: own, client (the devnet's validator client), remote (its remote signer), or off
-#   SLOT_MS     12000 by default, and 60000 for izar: a day's keys then have fewer leaves, and more time to reach the operators
-#   PQ_SIZE     for izar, the size flags of `suggest pq-keys`: --size=test-network --lifetime-days=1 by default
+#   SLOT_MS     12000 by default, and 20000 for izar
+#   PQ_SIZE     for izar, the size flags of `suggest pq-keys`: --size=test-network --lifetime-epochs=20 by default
 #   IZAR_EPOCH  5 by default, and at most 15; the keys must be registered three epochs earlier
 #   KEEP_IN     a directory that gets the logs
 set -euo pipefail
@@ -23,7 +23,7 @@ case $plan in
   # With one node off, every duty needs each of the three ways to sign.
   across-the-forks | one-epoch-apart | same-epoch) default_signers="own client remote off" has_exit=yes ;;
   payload-lacking) default_signers="own own own own" has_exit= ;;
-  izar) default_signers="own own own own" has_exit='' validators=4 default_slot_ms=60000 ;;
+  izar) default_signers="own own own own" has_exit='' validators=4 default_slot_ms=20000 ;;
   *) sed -n '2,16s/^# \?//p' "$0" >&2 && exit 2 ;;
 esac
 read -ra signers <<<"${SIGNERS:-$default_signers}"

@@ -6,7 +6,8 @@ use std::process::ExitCode;
 use crate::crash_sweep::cargo;
 
 pub(crate) fn write(root: &Path) -> ExitCode {
-    let mut test = cargo(root, ["test", "--package", "phalanx", "--bin", "phalanx", "the_page_of_flags"]);
+    // With all packages, the dependencies are those that `cargo test --workspace` has built.
+    let mut test = cargo(root, ["test", "--workspace", "--tests", "the_page_of_flags"]);
     let is_written = test.env("PHALANX_WRITE_FLAGS", "1").status().is_ok_and(|ended| ended.success());
     if is_written { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -87,7 +87,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "phalanx",
         "error-help eth threshold-xmss bls qbft cluster dkg slashing reconfiguration duty sandbox custody https beacon signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
     ),
-    ("sim", "eth bls qbft cluster dkg slashing reconfiguration duty wire"),
+    ("sim", "eth bls qbft cluster dkg slashing reconfiguration duty wire threshold-xmss"),
     // Only the tests of the model use other crates, to compare the two.
     ("model", ""),
     ("fixtures", "eth bls qbft cluster duty wire"),

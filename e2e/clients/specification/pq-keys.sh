@@ -40,7 +40,7 @@ all_are_ready() {
 
 make_pq_keys() { # LAST_SLOT
   local size indices id code node
-  read -ra size <<<"${PQ_SIZE:---size=test-network --lifetime-days=1}"
+  read -ra size <<<"${PQ_SIZE:---size=test-network --lifetime-epochs=20}"
   before_slot "$1" all_are_ready
   indices=$(IFS=, && echo "${pq_validators[*]}")
   id=$(on_node $dealer suggest pq-keys --dealer --validators "$indices" "${size[@]}" --yes --json 2>"$dir/suggest.log" | jq -r .id) ||

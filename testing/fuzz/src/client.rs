@@ -88,7 +88,7 @@ async fn send_request(query: u8) {
                 .await,
         ),
         14 => drop(client.validators_by_pubkey(&[PublicKeyBytes([1; 48])]).await),
-        15 => drop(client.submit_attestations(eth::Fork::Fulu, &[]).await),
+        15 => drop(client.submit_attestations(eth::Fork::Fulu, &[] as &[eth::SingleAttestation]).await),
         _ => {
             let produced = client.produce_block(preset, SLOT, SignatureBytes([1; 96]), None, 100).await;
             let Ok(produced) = produced else { return };

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Key ceremonies have a simulator of their own, without time ([`ceremony`]), and so have suggestions and approvals
-//! ([`changes`]). A cluster's whole [`lifecycle`] is played by epochs.
+//! ([`changes`]). A cluster's whole [`lifecycle`] is played by epochs. [`leaves`] runs the keepers' rules for post-quantum keys.
 //!
 //! `cargo sim -- SEED` runs one world, `cargo sim -- --seeds N` many; a failure is reported with the faults that are
 //! needed for it and the command that repeats it.
@@ -35,6 +35,7 @@ pub mod cost;
 pub mod coverage;
 pub mod faults;
 pub mod known_bugs;
+pub mod leaves;
 pub mod lifecycle;
 pub mod log;
 pub mod paired;

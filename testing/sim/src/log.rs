@@ -93,6 +93,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
     match input {
         Input::Tick => ("tick", None, 0),
         Input::Leave => ("leave", None, 0),
+        Input::Joined(_) | Input::Revealed { .. } | Input::Prefer(_) | Input::Keeper(_) => ("izar", None, 0),
         Input::Resolved(duties) => ("resolved", None, duties.epoch.0),
         Input::ResolveFailed(epoch) => ("resolve failed", None, epoch.0),
         Input::Head { head, .. } => ("head", None, first(&head.root.0)),
@@ -162,6 +163,7 @@ fn number_of(status: BlockStatus) -> u64 {
 
 fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
     match output {
+        Output::Reveal { .. } | Output::SignWithKeepers { .. } | Output::StoreWatched(_) => ("izar", None, 0),
         Output::Resolve(epoch) => ("resolve", None, epoch.0),
         Output::Fetch { duty, .. } => ("fetch", Some(*duty), 0),
         Output::PollCheckpoints { source, .. } => ("survey", None, source.0.into()),
@@ -207,6 +209,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
 fn name_of_message(message: &PeerMessage) -> &'static str {
     match message {
         PeerMessage::Status(_) => "status",
+        PeerMessage::Keeper { .. } => "keeper",
         PeerMessage::BeaconNodes(_) => "beacon report",
         PeerMessage::Slashed(_) => "slashings",
         PeerMessage::Evidence(_) => "evidence",
@@ -222,6 +225,7 @@ fn name_of_message(message: &PeerMessage) -> &'static str {
 
 fn shown_message(message: &PeerMessage) -> String {
     match message {
+        PeerMessage::Keeper { duty, .. } => format!(" of {duty}"),
         PeerMessage::Skip { round, .. } => format!(" for round {round}"),
         PeerMessage::ValueRequest { hash, .. } => format!(" {}", shown_value(Some(hash))),
         PeerMessage::SyncHead { head, .. } => {

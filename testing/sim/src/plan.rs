@@ -257,14 +257,14 @@ pub(crate) fn draw_forks(random: &mut Random, last: u64) -> LocalForks {
         0 => {
             let mut forks = LocalForks::FULU;
             let mut epoch = 1;
-            for fork in Fork::ALL.into_iter().filter(|fork| *fork > Fork::Fulu) {
+            for fork in Fork::ALL.into_iter().filter(|fork| *fork > Fork::Fulu && fork.has_bls()) {
                 epoch = random.between(epoch, epoch.max(last as i64));
                 forks = forks.with(fork, Epoch(epoch as u64));
             }
             forks
         }
         1 => LocalForks::FULU,
-        _ => LocalForks::LATEST,
+        _ => LocalForks::HEZE,
     }
 }
 

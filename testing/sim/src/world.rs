@@ -247,7 +247,7 @@ impl World {
             genesis_validators_root: Root([7; 32]),
             genesis_fork_version: Version([0, 0, 0, 1]),
         };
-        let mut spec = settings.forks.apply(Spec::local(Preset::Minimal, genesis, 12_000, Fork::LATEST));
+        let mut spec = settings.forks.apply(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Heze));
         spec.slots_per_epoch = settings.slots_per_epoch;
         let cryptography = match settings.has_real_signatures {
             true => Cryptography::real(settings.seed, settings.validators, settings.nodes),

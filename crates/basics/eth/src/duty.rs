@@ -30,6 +30,7 @@ use crate::{
 )]
 pub struct AttesterDuty {
     /// The validator's key.
+    #[serde(deserialize_with = "PublicKeyBytes::of_any_fork")]
     pub pubkey: PublicKeyBytes,
     /// The slot to attest in.
     pub slot: Slot,
@@ -52,6 +53,7 @@ pub struct AttesterDuty {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ProposerDuty {
     /// The validator's key.
+    #[serde(deserialize_with = "PublicKeyBytes::of_any_fork")]
     pub pubkey: PublicKeyBytes,
     /// The validator.
     pub validator_index: ValidatorIndex,
@@ -63,6 +65,7 @@ pub struct ProposerDuty {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PtcDuty {
     /// The validator's key.
+    #[serde(deserialize_with = "PublicKeyBytes::of_any_fork")]
     pub pubkey: PublicKeyBytes,
     /// The beacon chain index of the validator that has this duty.
     pub validator_index: ValidatorIndex,

@@ -27,6 +27,9 @@ pub enum Fork {
     Gloas,
     /// Removes the Eth1 bridge from blocks (EIP-8015), and adds requests that register post-quantum keys (EIP-8483).
     Heze,
+    /// Replaces BLS by leanXMSS (EIP-8530), and so ends aggregation, sync committees and signed exits. Only some validators attest in each
+    /// epoch (EIP-8558).
+    Izar,
 }
 
 /// The attestation formats, each named after the fork that introduced it.
@@ -51,11 +54,13 @@ pub(crate) enum BlockForm {
     Gloas,
     /// Like Gloas, but the body has no Eth1 data and no deposits, and there are two more kinds of execution request.
     Heze,
+    /// Like Heze, but with a signature for each attester and a VRF proof as the RANDAO reveal.
+    Izar,
 }
 
 impl Fork {
     /// Every fork, oldest first.
-    pub const ALL: [Fork; 9] = [
+    pub const ALL: [Fork; 10] = [
         Fork::Phase0,
         Fork::Altair,
         Fork::Bellatrix,
@@ -65,6 +70,7 @@ impl Fork {
         Fork::Fulu,
         Fork::Gloas,
         Fork::Heze,
+        Fork::Izar,
     ];
 
     /// The newest fork that this release supports.
@@ -93,6 +99,7 @@ impl Fork {
             Fork::Fulu => "fulu",
             Fork::Gloas => "gloas",
             Fork::Heze => "heze",
+            Fork::Izar => "izar",
         }
     }
 
@@ -111,14 +118,18 @@ impl Fork {
     /// # Errors
     /// [`UnsupportedFork`]: the fork is obsolete.
     pub fn supported(self) -> Result<Fork, UnsupportedFork> {
-        self.blocks()?;
-        self.with_aggregates()
+        self.blocks().map(|_| self)
+    }
+
+    /// Whether validators sign with BLS keys. Only then are there aggregates, sync committees and signed exits.
+    pub fn has_bls(self) -> bool {
+        self < Fork::Izar
     }
 
     /// Returns the fork if this release supports its attestations and aggregates.
     ///
     /// # Errors
-    /// [`UnsupportedFork`]: the fork's attestation format is obsolete.
+    /// [`UnsupportedFork`]: the fork's attestation format is obsolete, or it has no aggregates.
     pub fn with_aggregates(self) -> Result<Fork, UnsupportedFork> {
         self.attestations().map(|_| self)
     }
@@ -129,10 +140,10 @@ impl Fork {
         if self < Fork::Gloas { 1 } else { 2 }
     }
 
-    /// Returns which format the fork uses for attestations and aggregates. Fails for forks before Electra, which are not supported.
+    /// Returns which format the fork uses for attestations and aggregates. Fails before Electra and from Izar on.
     pub(crate) fn attestations(self) -> Result<AttestationForm, UnsupportedFork> {
         match self {
-            Fork::Phase0 | Fork::Altair | Fork::Bellatrix | Fork::Capella | Fork::Deneb => {
+            Fork::Phase0 | Fork::Altair | Fork::Bellatrix | Fork::Capella | Fork::Deneb | Fork::Izar => {
                 Err(self.unsupported())
             }
             Fork::Electra | Fork::Fulu => Ok(AttestationForm::Electra),
@@ -150,6 +161,7 @@ impl Fork {
             Fork::Fulu => Ok(BlockForm::Fulu),
             Fork::Gloas => Ok(BlockForm::Gloas),
             Fork::Heze => Ok(BlockForm::Heze),
+            Fork::Izar => Ok(BlockForm::Izar),
         }
     }
 
@@ -252,13 +264,13 @@ mod tests {
         let refused = "zeta".parse::<Fork>().expect_err("a fork of the future");
         assert_eq!(
             refused.to_string(),
-            r#"unknown fork "zeta"; this version of Phalanx supports phase0 to heze"#
+            r#"unknown fork "zeta"; this version of Phalanx supports phase0 to izar"#
         );
-        assert_eq!(Fork::from_number(9), None);
-        let refused = Fork::try_from(9).expect_err("a fork of the future");
+        assert_eq!(Fork::from_number(10), None);
+        let refused = Fork::try_from(10).expect_err("a fork of the future");
         assert_eq!(
             refused.to_string(),
-            "unknown fork number 9; this version of Phalanx supports phase0 to heze"
+            "unknown fork number 10; this version of Phalanx supports phase0 to izar"
         );
         assert!("".parse::<Fork>().is_err());
         assert!(Fork::try_from(u64::MAX).is_err());

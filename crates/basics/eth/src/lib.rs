@@ -42,6 +42,7 @@ pub mod exit;
 pub mod fork;
 pub mod gas_limit;
 pub mod header;
+pub mod izar;
 mod of_preset;
 pub mod optional;
 pub mod payload_attestation;

@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 
 use crate::container::Field;
 use crate::containers::envelope::{Blobs, CellProofs, SignedEnvelope, SignedEnvelopeContents};
-use crate::containers::{gloas, heze};
+use crate::containers::{gloas, heze, izar};
 use crate::fork::BlockForm;
 use crate::{Container, DecodeError, Fork, Root, SignatureBytes, Slot};
 
@@ -17,6 +17,8 @@ pub enum PayloadEnvelope {
     Gloas(gloas::ExecutionPayloadEnvelope),
     /// The container of Heze.
     Heze(heze::ExecutionPayloadEnvelope),
+    /// The container of Izar.
+    Izar(izar::ExecutionPayloadEnvelope),
 }
 
 /// A `SignedExecutionPayloadEnvelope`. The signature is not verified here.
@@ -52,6 +54,7 @@ macro_rules! either {
         match $envelope {
             PayloadEnvelope::Gloas($inner) => $result,
             PayloadEnvelope::Heze($inner) => $result,
+            PayloadEnvelope::Izar($inner) => $result,
         }
     };
 }
@@ -67,6 +70,10 @@ macro_rules! of_fork {
             }
             BlockForm::Heze => {
                 let $wrap = PayloadEnvelope::Heze;
+                $result
+            }
+            BlockForm::Izar => {
+                let $wrap = PayloadEnvelope::Izar;
                 $result
             }
         }
@@ -138,6 +145,7 @@ impl PayloadEnvelope {
         match self {
             PayloadEnvelope::Gloas(_) => Fork::Gloas,
             PayloadEnvelope::Heze(_) => Fork::Heze,
+            PayloadEnvelope::Izar(_) => Fork::Izar,
         }
     }
 
@@ -170,7 +178,7 @@ impl PayloadEnvelope {
 impl SignedPayloadEnvelope {
     /// Encodes the signed envelope as SSZ.
     pub fn to_ssz(&self) -> Vec<u8> {
-        crate::proposal::with_signature(&self.message.to_ssz(), &self.signature)
+        crate::proposal::with_signature(&self.message.to_ssz(), &self.signature.0)
     }
 }
 

@@ -8,7 +8,7 @@ mod number;
 mod uint256;
 
 pub use byte_string::{
-    Address, Domain, Graffiti, Hash32, HexError, KzgCommitment, KzgProof, PublicKeyBytes, Root,
+    Address, Bytes40, Domain, Graffiti, Hash32, HexError, KzgCommitment, KzgProof, PublicKeyBytes, Root,
     SignatureBytes, Version,
 };
 pub(crate) use number::quoted_u16;

@@ -3,6 +3,7 @@
 mod blinding;
 mod blobs;
 mod envelope;
+mod izar;
 mod layout;
 mod payload;
 
@@ -15,11 +16,12 @@ use serde::de::DeserializeOwned;
 pub use self::blinding::EnvelopeSummary;
 pub(crate) use self::blobs::{BLOB_BYTES, MAX_BLOBS, split_off_blobs};
 pub(crate) use self::envelope::with_signature;
+pub use self::izar::{XmssSignedBlock, XmssSignedPayload};
 use self::layout::Layout;
 pub use self::payload::{OwnPayload, PayloadSignature, SignedOwnPayload};
 use crate::{
-    Address, BeaconBlockHeader, Container, DecodeError, Fork, Graffiti, Hash32, Preset, Root, SignatureBytes,
-    Slot, UnsupportedFork, ValidatorIndex,
+    Address, BeaconBlockHeader, Container, DecodeError, Fork, Graffiti, Hash32, Preset, Reveal, Root,
+    SignatureBytes, Slot, UnsupportedFork, ValidatorIndex,
 };
 
 /// An unsigned block, stored as SSZ bytes that are validated once. It is cheap to clone. A proposal has one of three forms:
@@ -29,7 +31,7 @@ use crate::{
 /// - [Blinded by a cluster node](Proposal::blind): that node's beacon node built the payload, and the cluster node keeps it.
 ///
 /// From Gloas on, the payload is not part of the block. A full proposal then stores the self-built payload next to the block, and both
-/// blinded forms store just the `BeaconBlock`.
+/// blinded forms store just the `BeaconBlock`. From Izar on, each form can also [lack its attestations](Proposal::without_attestations).
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
     form: Form,
@@ -53,7 +55,7 @@ pub struct ProposalParts {
     /// The block's header, whose root is the block root.
     pub header: BeaconBlockHeader,
     /// The proposer's RANDAO reveal, which contributes to the chain's randomness.
-    pub randao_reveal: SignatureBytes,
+    pub randao_reveal: Reveal,
     /// The 32 bytes of arbitrary data that the proposer put in the block body.
     pub graffiti: Graffiti,
     /// The address that receives the payload's fees. For a Gloas block with a builder's payload, this is the address that the builder pays.
@@ -91,7 +93,8 @@ pub struct BuilderBid {
     pub promised_gwei: u64,
     /// The root of the bid's message.
     pub root: Root,
-    /// The builder's signature over the bid's root, in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain.
+    /// The builder's signature over the bid's root, in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain. Zero from Izar
+    /// on, so that no builder's promise is trusted.
     pub signature: SignatureBytes,
 }
 
@@ -132,14 +135,22 @@ struct Form {
     preset: Preset,
     fork: Fork,
     blinded: bool,
+    /// Whether roots stand for the attestations (Izar).
+    is_slim: bool,
 }
 
 impl Form {
+    fn new(preset: Preset, fork: Fork, blinded: bool) -> Form {
+        Form { preset, fork, blinded, is_slim: false }
+    }
+
     /// Returns the form (preset, fork and `blinded` flag) that a proposal of this form has once it is signed.
     ///
-    /// From Gloas on, `blinded` becomes true, because a signed block never includes its payload. In earlier forks, nothing changes.
-    fn signed(self) -> Form {
-        Form { blinded: self.blinded || self.fork.has_envelopes(), ..self }
+    /// From Gloas on, `blinded` becomes true, because a signed block never includes its payload. In earlier forks, nothing changes. Fails
+    /// for a fork without BLS signatures.
+    fn signed(self) -> Result<Form, UnsupportedFork> {
+        let signed = Form { blinded: self.blinded || self.fork.has_envelopes(), ..self };
+        if self.fork.has_bls() { Ok(signed) } else { Err(UnsupportedFork { fork: self.fork }) }
     }
 }
 
@@ -152,7 +163,7 @@ impl Proposal {
         if !C::FORKS.contains(&fork) {
             return Err(UnsupportedFork { fork }.into());
         }
-        let form = Form { preset: C::PRESET, fork, blinded: C::BLINDED };
+        let form = Form::new(C::PRESET, fork, C::BLINDED);
         Ok(Proposal::sound(form, container.to_ssz(), container.parts()))
     }
 
@@ -175,9 +186,18 @@ impl Proposal {
         blinded: bool,
         ssz: Bytes,
     ) -> Result<Proposal, DecodeError> {
-        let form = Form { preset, fork, blinded };
+        Proposal::decode(Form::new(preset, fork, blinded), ssz)
+    }
+
+    fn decode(form: Form, ssz: Bytes) -> Result<Proposal, DecodeError> {
         let parts = (Layout::find(form)?.decode)(&ssz)?;
         Ok(Proposal::sound(form, ssz, parts))
+    }
+
+    /// Decodes a part of this proposal.
+    fn part(&self, blinded: bool, ssz: impl Into<Bytes>) -> Proposal {
+        Proposal::decode(Form { blinded, ..self.form }, ssz.into())
+            .expect("it was decoded when the proposal was made")
     }
 
     /// Decodes a proposal from Beacon API JSON. Expects the same containers as `from_ssz`.
@@ -190,7 +210,7 @@ impl Proposal {
         blinded: bool,
         json: &[u8],
     ) -> Result<Proposal, DecodeError> {
-        let form = Form { preset, fork, blinded };
+        let form = Form::new(preset, fork, blinded);
         let (ssz, parts) = (Layout::find(form)?.from_json)(json)?;
         Ok(Proposal::sound(form, ssz, parts))
     }
@@ -247,7 +267,7 @@ impl Proposal {
     }
 
     /// Returns the proposer's RANDAO reveal, which contributes to the chain's randomness.
-    pub fn randao_reveal(&self) -> SignatureBytes {
+    pub fn randao_reveal(&self) -> Reveal {
         self.parts.randao_reveal
     }
 
@@ -309,8 +329,7 @@ impl Proposal {
         if !self.has_envelope() {
             return self.clone();
         }
-        Proposal::from_ssz(self.preset(), self.fork(), false, &payload::without_blobs(&self.ssz))
-            .expect("a part of what was decoded when the proposal was made")
+        self.part(false, payload::without_blobs(&self.ssz))
     }
 
     /// Returns the self-built payload, which the proposer has to sign separately. Only a full proposal has one, and only from Gloas on.
@@ -342,7 +361,7 @@ impl Proposal {
     /// send their signatures for a known proposal.
     pub fn recognise_signed(&self, ssz: &[u8]) -> Option<SignedProposal> {
         let proposal = self.clone().without_payload();
-        let (unsigned, signature) = envelope::open(proposal.form.blinded, ssz).ok()?;
+        let (unsigned, signature) = envelope::open(proposal.form.signed().ok()?.blinded, ssz).ok()?;
         if *unsigned != *proposal.ssz {
             return None;
         }
@@ -357,14 +376,12 @@ impl Proposal {
     /// - Any other proposal is unchanged, including a full block before Gloas.
     pub fn without_payload(self) -> Proposal {
         if self.is_payload_held {
-            return Proposal::from_ssz(self.preset(), self.fork(), true, &self.ssz)
-                .expect("it was decoded when the proposal was made");
+            return self.part(true, self.ssz.clone());
         }
         if !self.has_envelope() {
             return self;
         }
-        Proposal::from_ssz(self.preset(), self.fork(), true, payload::block(&self.ssz))
-            .expect("a part of what was decoded when the proposal was made")
+        self.part(true, payload::block(&self.ssz).to_vec())
     }
 
     /// Whether the proposal's bytes include a payload envelope alongside the block (Gloas).
@@ -393,7 +410,7 @@ impl SignedProposal {
         blinded: bool,
         ssz: &[u8],
     ) -> Result<SignedProposal, DecodeError> {
-        let form = Form { preset, fork, blinded }.signed();
+        let form = Form::new(preset, fork, blinded).signed()?;
         Layout::find(form)?;
         let (unsigned, signature) = envelope::open(form.blinded, ssz)?;
         Ok(Proposal::from_shared_ssz(preset, fork, form.blinded, unsigned.into())?.sign(signature))
@@ -409,13 +426,13 @@ impl SignedProposal {
         blinded: bool,
         json: &[u8],
     ) -> Result<SignedProposal, DecodeError> {
-        let ssz = (Layout::find(Form { preset, fork, blinded })?.signed_from_json)(json)?;
+        let ssz = (Layout::find(Form::new(preset, fork, blinded).signed()?)?.signed_from_json)(json)?;
         SignedProposal::from_ssz(preset, fork, blinded, &ssz)
     }
 
     /// Encodes the signed proposal as SSZ.
     pub fn to_ssz(&self) -> Vec<u8> {
-        envelope::close(self.blinded(), &self.proposal.ssz, &self.signature)
+        envelope::close(self.blinded(), &self.proposal.ssz, &self.signature.0)
     }
 
     /// Encodes the signed proposal as Beacon API JSON.

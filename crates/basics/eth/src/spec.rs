@@ -170,6 +170,11 @@ impl Spec {
         self.fork_at(self.epoch_of(slot))
     }
 
+    /// Whether validators sign the messages of `slot` with BLS keys.
+    pub fn has_bls(&self, slot: Slot) -> bool {
+        self.fork_at_slot(slot).has_bls()
+    }
+
     /// Returns the first epoch of `fork`, or `None` if it is not scheduled.
     pub fn fork_epoch(&self, fork: Fork) -> Option<Epoch> {
         let known =

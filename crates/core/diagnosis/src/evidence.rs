@@ -92,7 +92,7 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
         Subject::LidoFees => !facts.stages.is_empty(),
         Subject::BuilderSetting => facts.lacks_builder_setting == Some(false),
         Subject::Permissions => facts.exposed_secrets.is_some(),
-        Subject::PqKeyFiles => facts.pq_keys.is_some(),
+        Subject::PqKeyFiles | Subject::PqKeyLife => facts.pq_keys.is_some(),
         Subject::PqRegistration => facts.pq_keys.as_ref().is_some_and(|keys| {
             !keys.registrations.is_empty()
                 && !keys.registrations.contains_key(&crate::pq_keys::Registration::Unknown)

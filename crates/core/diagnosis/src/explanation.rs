@@ -133,6 +133,10 @@ pub fn gap(wait: GapWait) -> Advice {
                 "make sure that no other client or copy of this cluster is running. Unless they attest again, signing starts in epoch {until}"
             ),
         ),
+        GapWait::AwaitsDuty => Advice::new(
+            "this node was away, and none of the validators has had to attest since, so the chain cannot rule out a second signer yet",
+            "no action needed: the node lets the next attestation pass, and then signs again. Outside the core, that can take a day",
+        ),
         GapWait::Unsearched => Advice::new(
             "this node has not attested for two epochs, and no beacon node has served the latest blocks to rule out a second signer",
             "run `phalanx check`. Without the blocks, signing starts once the validators have lost ETH in two more epochs",

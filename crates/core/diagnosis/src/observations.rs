@@ -203,6 +203,8 @@ pub struct Observations {
     pub removed: Option<Arc<[crate::removed::RemovedValidator]>>,
     /// `None` unless the node has post-quantum keys, or is making some.
     pub pq_keys: Option<Arc<crate::pq_keys::PqKeys>>,
+    /// Present from Izar on, when BLS signers and validator clients no longer matter.
+    pub pq_signing: Option<crate::pq_keys::PqSigning>,
     /// The status of each validator, in lock order. Empty until a beacon node has responded.
     pub validators: Arc<Vec<ValidatorSummary>>,
     /// The epoch at which the cluster's latest known sync committee membership ends, meaning the first epoch after that committee's period.

@@ -25,6 +25,17 @@ pub struct PqKeys {
     pub registrations: BTreeMap<Registration, usize>,
     /// When Izar begins, in Unix seconds, once the beacon nodes have scheduled it.
     pub deadline_s: Option<u64>,
+    /// Whether Izar has begun.
+    pub are_signing: bool,
+    /// The validators whose keys end within 90 days.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ending: Vec<GroupKey>,
+    /// The validators that have to attest more often than their keys can sign.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub outrun: Vec<GroupKey>,
+    /// The operators that have not shown the whole of a complete key for six hours.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lacking_operators: Vec<u8>,
     /// The above in one line.
     pub text: String,
 }
@@ -42,6 +53,9 @@ pub struct PqValidator {
     pub public_key: GroupKey,
     pub index: Option<ValidatorIndex>,
     pub registration: Registration,
+    /// When the key can sign for the last time, in Unix seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lasts_until_s: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -66,12 +80,26 @@ pub enum Registration {
 
 impl Registration {
     /// Judges the key and VRF root that a validator has registered for itself.
-    pub fn of(registered: &[u8; 80], is_finalized: bool, own: &[(PublicKey, VrfRoot)]) -> Registration {
-        match own.iter().find(|(key, _)| key.0 == registered[..40]) {
+    pub fn of(
+        key: &[u8],
+        vrf_root: &[u8],
+        is_finalized: bool,
+        mut own: impl Iterator<Item = (PublicKey, VrfRoot)>,
+    ) -> Registration {
+        match own.find(|(own, _)| own.0 == key) {
             None => Registration::OtherKey,
-            Some((_, root)) if root.0 != registered[40..] => Registration::OtherVrfRoot,
+            Some((_, root)) if root.0 != vrf_root => Registration::OtherVrfRoot,
             Some(_) if is_finalized => Registration::Final,
             Some(_) => Registration::Sent,
+        }
+    }
+
+    /// `target` is `None` if it is not one of the cluster's validators.
+    pub fn of_consolidation(target: Option<Registration>, is_finalized: bool) -> Registration {
+        match target {
+            Some(Registration::Final) if is_finalized => Registration::Consolidating,
+            Some(Registration::Final | Registration::Sent) => Registration::Sent,
+            _ => Registration::OtherKey,
         }
     }
 
@@ -97,7 +125,15 @@ impl Registration {
     }
 }
 
-fn operators(numbers: &[u8]) -> String {
+/// When this node's keeper can sign again after its start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PqSigning {
+    pub usable_from: eth::Slot,
+    /// Until then, a restart of this node or another can lose signatures.
+    pub settled_from: eth::Slot,
+}
+
+pub(crate) fn operators(numbers: &[u8]) -> String {
     format!(
         "operator{} {}",
         if numbers.len() == 1 { "" } else { "s" },
@@ -153,7 +189,10 @@ impl PqKeys {
         let deadline =
             self.deadline_s.map(|time| format!("must be final before {}", cluster::utc_time(time)));
 
-        self.text = Vec::from_iter(unready.chain(counts).chain(deadline)).join("; ");
+        let first_end =
+            self.validators.iter().filter_map(|it| it.lasts_until_s).min().filter(|_| self.are_signing);
+        let first_end = first_end.map(|time| format!("the first key ends on {}", cluster::utc_time(time)));
+        self.text = Vec::from_iter(unready.chain(counts).chain(deadline).chain(first_end)).join("; ");
         self
     }
 
@@ -174,7 +213,7 @@ mod tests {
     fn only_a_finalized_registration_of_both_own_roots_is_final() {
         let own = [(PublicKey([1; 40]), VrfRoot([2; 40])), (PublicKey([3; 40]), VrfRoot([4; 40]))];
         let judge = |key, root, is_finalized| {
-            Registration::of(&std::array::from_fn(|at| [key, root][at / 40]), is_finalized, &own).name()
+            Registration::of(&[key; 40], &[root; 40], is_finalized, own.into_iter()).name()
         };
 
         let cases =
@@ -198,6 +237,7 @@ mod tests {
                 public_key: key,
                 index: Some(ValidatorIndex(7)),
                 registration: Registration::NoKey,
+                lasts_until_s: None,
             }],
             ..PqKeys::default()
         };
@@ -210,7 +250,7 @@ mod tests {
                     "without_stock": [0], "without_backup": [1],
                 }],
                 "validators": [{ "public_key": key, "index": "7", "registration": "no_key" }],
-                "registrations": { "no_key": 1 }, "deadline_s": null,
+                "registrations": { "no_key": 1 }, "deadline_s": null, "are_signing": false,
                 "text": "making and transferring keys, 50% of 1 MB, waiting for operator 2; 1 without a key",
             })
         );

@@ -52,10 +52,10 @@ pub fn scheduled(forks: &[(Fork, u64)]) -> ForkDates {
     ForkDates { scheduled, ..ForkDates::default() }
 }
 
-/// Returns a fork named Izar that begins at this Unix time.
+/// Returns a fork named Zeta that begins at this Unix time.
 pub fn unsupported_fork(begins: u64) -> UnsupportedFork {
     UnsupportedFork {
-        fork: eth::NewerFork { epoch: spec().epoch_of(Slot(begins / 12)), name: "izar".to_owned() },
+        fork: eth::NewerFork { epoch: spec().epoch_of(Slot(begins / 12)), name: "zeta".to_owned() },
         begins,
     }
 }

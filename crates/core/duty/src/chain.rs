@@ -122,7 +122,9 @@ pub fn block_to_propose(built: Proposal, blind: bool) -> (Arc<Proposal>, Option<
     if blind && let Some(blinded) = built.blind() {
         return (Arc::new(blinded), Some(Arc::new(built)));
     }
-    (Arc::new(built), None)
+    let slim = built.without_attestations();
+    let whole = (slim.lacks_attestations() && built.has_payload()).then(|| Arc::new(built));
+    (Arc::new(slim), whole)
 }
 
 /// Whether this payload attestation data can no longer change, so that this node may propose it in the cluster's consensus. The answer

@@ -333,6 +333,21 @@ impl DoppelgangerCheck {
         }
     }
 
+    /// From Izar on, call this before [`DoppelgangerCheck::assess`]. A validator's silence counts only in an epoch in which it has had to attest.
+    pub(crate) fn skip_resting(&mut self, attesters: &BTreeSet<GroupKey>) {
+        let resting = self
+            .unchecked
+            .iter_mut()
+            .filter(|(key, _)| !attesters.contains(key))
+            .map(|(_, validator)| &mut validator.quiet_from);
+        let restore =
+            self.restore.as_mut().filter(|_| attesters.is_empty()).map(|restore| &mut restore.quiet_from);
+
+        for quiet_from in resting.chain(restore).filter(|quiet_from| **quiet_from <= self.next) {
+            *quiet_from = after(*quiet_from);
+        }
+    }
+
     /// Records that a block includes this validator's attestation for `epoch`.
     pub fn note_on_chain(&mut self, key: GroupKey, epoch: Epoch) {
         if let Some(restore) = &mut self.restore {

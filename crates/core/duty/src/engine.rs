@@ -18,6 +18,7 @@ mod gate;
 mod gather;
 mod hasten;
 mod holdings;
+mod keepers;
 mod leaving;
 mod notes;
 mod pace;
@@ -263,6 +264,14 @@ impl Engine {
                 changed.retain(|key, _| self.is_ours(key));
                 self.config.validators.extend(changed);
             }
+            Input::Joined(joined) => {
+                for (key, config) in joined {
+                    self.config.validators.entry(key).or_insert(config);
+                }
+            }
+            Input::Revealed { slot, key, root } => self.handle_reveal(slot, key, root, out),
+            Input::Prefer(preferences) => self.sign_preferences(preferences, out),
+            Input::Keeper(reports) => self.handle_keeper_reports(reports, out),
             Input::Builders(builders) => self.config.builders = builders,
             Input::TakesBuilders(takes_builders) => self.config.takes_builders = takes_builders,
             Input::GathersProofs(is_allowed) => self.gathering.is_allowed = is_allowed,
@@ -444,6 +453,8 @@ impl Engine {
             self.report_missed(duty, out);
         }
         self.abandon_jobs(out);
+        self.request_reveal(Slot(self.slot_at(now).0.saturating_add(1)), out);
+        self.note_epoch_without_attesters(out);
         self.list_unchecked();
         self.sweep_rollback_check(out);
         self.sweep_evidence();
@@ -535,7 +546,7 @@ impl Engine {
             if state.expect(assignment) {
                 out.push(Output::Event(EngineEvent::Expected { duty, key: assignment.key }));
             }
-            if state.signatures.is_published(&assignment) {
+            if state.is_published(&assignment) {
                 self.mark_done(duty, assignment, out);
             }
         }

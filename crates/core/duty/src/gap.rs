@@ -3,6 +3,9 @@
 //! The rollback check only asks peers, so a group of outdated nodes would vouch for each other. After a gap, a node therefore signs
 //! attestations and blocks only if f + 1 peers are signing, or if recent blocks have no attestation from its validators
 //! (docs/protocol/second-signer.md).
+//!
+//! From Izar on, most validators attest only every few hours. An epoch in which a running node has had no attester then adds nothing to a
+//! gap, and a search proves something only once it has covered a duty.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +31,8 @@ pub enum GapWait {
     },
     /// No beacon node has served the recent blocks.
     Unsearched,
+    /// From Izar on: recent blocks show nothing, because none of the validators has had to attest. The node lets one duty pass.
+    AwaitsDuty,
 }
 
 impl GapWait {
@@ -35,6 +40,7 @@ impl GapWait {
         match self {
             GapWait::Attested { .. } => Reason::AttestedElsewhere,
             GapWait::Unsearched => Reason::BlocksUnsearched,
+            GapWait::AwaitsDuty => Reason::AwaitsDuty,
         }
     }
 }
@@ -52,6 +58,12 @@ pub(crate) struct GapCheck {
     /// Whether the latest search has found a head, however old.
     is_search_served: bool,
     balances: BalanceHistory,
+    /// The epoch from which a gap counts. From Izar on, it can be later than `last_attested`.
+    watched: Option<Epoch>,
+    /// The first epoch of Izar.
+    rests_from: Option<Epoch>,
+    /// Whether no search runs, because no validator attests around this epoch.
+    pub(crate) is_search_idle: bool,
 }
 
 impl GapCheck {
@@ -64,11 +76,52 @@ impl GapCheck {
             unsearched: None,
             is_search_served: false,
             balances: BalanceHistory::default(),
+            watched: last_attested,
+            rests_from: None,
+            is_search_idle: false,
         }
+    }
+
+    /// `watched` is what the previous run has stored.
+    pub(crate) fn with_resting(self, rests_from: Option<Epoch>, watched: Option<Epoch>) -> GapCheck {
+        GapCheck { rests_from, watched: self.watched.max(watched), ..self }
+    }
+
+    /// Notes that no validator has had to attest in `epoch`. Returns the new start of a gap, unless there is one already.
+    pub(crate) fn note_resting(&mut self, epoch: Epoch) -> Option<Epoch> {
+        let watched = self.watched.filter(|watched| *watched < epoch && epoch < end_of_grace(*watched))?;
+        self.watched = Some(Epoch(watched.0 + 1));
+        self.watched
+    }
+
+    /// Notes that a current search has covered a duty. From Izar on, that ends the gap unless the validators have attested.
+    pub(crate) fn note_searched_duty(&mut self, now: Epoch) -> bool {
+        let ends_gap = self.may_rest(now) && self.has_gap(now) && self.attested_elsewhere(now).is_none();
+        if ends_gap {
+            self.watched = Some(now);
+        }
+        ends_gap
+    }
+
+    fn may_rest(&self, epoch: Epoch) -> bool {
+        self.rests_from.is_some_and(|first| first <= epoch)
+    }
+
+    fn has_gap(&self, now: Epoch) -> bool {
+        self.watched.is_none_or(|last| now >= end_of_grace(last))
+    }
+
+    /// The node's own last attestation must not hold back a late duty, which it could have signed on time without a check.
+    fn attested_elsewhere(&self, duty_epoch: Epoch) -> Option<GapWait> {
+        let epoch = self
+            .last_on_chain
+            .filter(|epoch| Some(*epoch) > self.last_attested && duty_epoch < end_of_grace(*epoch))?;
+        Some(GapWait::Attested { epoch, until: end_of_grace(epoch) })
     }
 
     pub(crate) fn note_attested(&mut self, epoch: Epoch) {
         self.last_attested = self.last_attested.max(Some(epoch));
+        self.watched = self.watched.max(Some(epoch));
         self.unsearched = None;
     }
 
@@ -108,9 +161,8 @@ impl GapCheck {
 
     /// Whether signing depends on the chain: the node has a gap, and too few peers are signing.
     pub(crate) fn needs_search(&self, now: Epoch) -> bool {
-        let has_gap = self.last_attested.is_none_or(|last| now >= end_of_grace(last));
         let is_signing = |signed: &&Epoch| signed.0.saturating_add(1) >= now.0;
-        has_gap && self.signing_peers.values().filter(is_signing).count() <= self.faults
+        self.has_gap(now) && self.signing_peers.values().filter(is_signing).count() <= self.faults
     }
 
     /// Returns why the node must not sign a duty of `duty_epoch` yet. `is_searched` says whether the block search is up to date.
@@ -119,18 +171,17 @@ impl GapCheck {
             return None;
         }
 
-        // The node's own last attestation must not hold back a late duty, which it could have signed on time without a check.
-        if let Some(epoch) = self.last_on_chain
-            && self.last_on_chain > self.last_attested
-            && duty_epoch < end_of_grace(epoch)
-        {
-            return Some(GapWait::Attested { epoch, until: end_of_grace(epoch) });
+        if let Some(wait) = self.attested_elsewhere(duty_epoch) {
+            return Some(wait);
         }
 
         let is_quiet = match self.is_search_served {
             true => now.0 >= self.unsearched_since(now).0.saturating_add(SEARCH_TIMEOUT_EPOCHS),
             false => self.balances.shows_no_signer(now),
         };
+        if self.may_rest(now) && !is_quiet && (is_searched || self.is_search_idle) {
+            return Some(GapWait::AwaitsDuty);
+        }
         (!is_searched && !is_quiet).then_some(GapWait::Unsearched)
     }
 

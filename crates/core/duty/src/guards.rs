@@ -46,6 +46,8 @@ pub struct Guards {
     pub(crate) unchecked: Unchecked,
     /// Whether the gap check held back the current epoch's duties at the last step.
     pub(crate) is_gap_waiting: bool,
+    /// The latest epoch that the gap check has counted as one without attesters.
+    pub(crate) rested_in: Option<Epoch>,
     /// The gap check's wait, as last reported.
     pub(crate) gap_wait: Option<GapWait>,
     /// Whether a request for a permit has been put off, and must be repeated when signing resumes.
@@ -81,10 +83,17 @@ impl Guards {
             doppelganger: start.doppelganger_check(node.validators.iter().copied(), now, window),
             are_shares_contradicted: false,
             rollback: begin_rollback_check(node, start, window, now),
-            gap: start.checks_gaps.then(|| GapCheck::new(last_attested, qbft::faults(node.peers))),
+            gap: start.checks_gaps.then(|| {
+                // An epoch that a wrong clock has dated ahead must not hide a gap.
+                let watched =
+                    start.watched.filter(|epoch| *epoch <= window.spec().epoch_of(window.slot_at(now)));
+                GapCheck::new(last_attested, qbft::faults(node.peers))
+                    .with_resting(window.spec().fork_epoch(eth::Fork::Izar), watched)
+            }),
             doppelganger_ended: None,
             unchecked: Unchecked::default(),
             is_gap_waiting: false,
+            rested_in: None,
             gap_wait: None,
             has_withheld: false,
             search: SearchProgress::default(),

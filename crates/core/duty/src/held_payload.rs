@@ -27,6 +27,8 @@ pub(crate) struct WholeBlocks {
     /// in time, in order to publish it.
     pub(crate) is_requested: bool,
     pub(crate) requesters: BTreeSet<PeerIndex>,
+    /// From Izar on: the block with its attestations, which a peer has sent at this node's request.
+    pub(crate) copy: Option<Arc<Proposal>>,
 }
 
 /// Whether a cluster node has blinded this block and kept its payload. Publishing it then requires the full block, from this node or a
@@ -38,6 +40,19 @@ pub(crate) fn needs_payload(block: &Proposal) -> bool {
 }
 
 impl WholeBlocks {
+    /// Whether only another node can publish the block `decided`.
+    pub(crate) fn lacks_part_of(&self, decided: &Arc<Proposal>) -> bool {
+        match decided.lacks_attestations() {
+            true => self.with_attestations(decided).is_none(),
+            false => needs_payload(decided) && self.whole_of(decided).is_none(),
+        }
+    }
+
+    /// From Izar on, returns the block `decided` with its attestations.
+    pub(crate) fn with_attestations(&self, decided: &Proposal) -> Option<&Arc<Proposal>> {
+        self.own.iter().chain(&self.copy).find(|block| block.block_root() == decided.block_root())
+    }
+
     /// Returns the unblinded block that this node built, if `decided`, the block that the cluster agreed on, is its blinded form.
     pub(crate) fn own_of(&self, decided: &Proposal) -> Option<&Arc<Proposal>> {
         self.own.as_ref().filter(|whole| decided.is_blinded_form_of(whole))

@@ -28,6 +28,18 @@ pub enum Input {
     Leave,
     /// The fee recipients that the operators have changed, by validator. The map always holds all changes so far, not just the latest one.
     FeeRecipients(BTreeMap<GroupKey, ValidatorConfig>),
+    /// Validators outside the cluster lock that have got a post-quantum key. The cluster runs them from Izar on.
+    Joined(BTreeMap<GroupKey, ValidatorConfig>),
+    /// The response to [`crate::Output::Reveal`]: the root of the VRF proof.
+    Revealed {
+        slot: Slot,
+        key: GroupKey,
+        root: Root,
+    },
+    /// The preferences that this node wants for a proposal from Izar on. Before, the validator client submits them.
+    Prefer(eth::ProposerPreferences),
+    /// Progress in signing from Izar on, both of [`crate::Output::SignWithKeepers`] and of the peers' keepers.
+    Keeper(Vec<crate::KeeperReport>),
     /// The operators have agreed on these builders. The list replaces any earlier one.
     Builders(cluster::builders::BuilderList),
     /// Sets whether the node accepts builder blocks.

@@ -199,9 +199,9 @@ pub(crate) use attester::{decided_attestation, submitted as submitted_attestatio
 pub(crate) use builder_requests::submitted as submitted_builder_request;
 pub(crate) use contribution::submitted as submitted_contribution;
 pub(crate) use exit::submitted as submitted_exit;
-pub(crate) use payload::{decided_payload, submitted as submitted_payload};
+pub(crate) use payload::{decided_payload, submitted as submitted_payload, whole as whole_block};
 pub(crate) use payload_attestation::submitted as submitted_payload_vote;
-pub(crate) use preferences::submitted as submitted_preferences;
+pub(crate) use preferences::{proposer as preferring_proposer, submitted as submitted_preferences};
 pub(crate) use proposer::{randao_reveal, submitted as submitted_block};
 pub(crate) use sync_message::submitted as submitted_sync_message;
 

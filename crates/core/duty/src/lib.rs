@@ -63,6 +63,7 @@ mod gap;
 mod guards;
 mod held_payload;
 mod input;
+mod keepers;
 mod kinds;
 mod leader_shares;
 mod missed;
@@ -106,6 +107,7 @@ pub use input::{
     BeaconNodeId, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, HeadPayload, Input,
     JobId, PayloadMember, ProposerSlot, RequestId, SyncMember,
 };
+pub use keepers::{KeeperNews, KeeperReport, KeeperRequest, XmssPublication};
 pub use leader_shares::{Lead, LeaderShare};
 pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verification, Verify, WantedContribution};
 pub use partial::{Assignment, Partial, PartialSet, Signed};

@@ -219,6 +219,19 @@ pub enum Output {
         /// The block or attestations that the slashing DB must check and record before this node may sign them.
         request: Request,
     },
+    /// Ask the keeper for a proposer's VRF proof; respond with `Revealed`, or not at all after a failure.
+    Reveal {
+        slot: Slot,
+        key: GroupKey,
+    },
+    /// Have the keeper sign with its peers, from Izar on. Pass in whatever it reports as `Input::Keeper`.
+    SignWithKeepers {
+        duty: Duty,
+        requests: Vec<crate::KeeperRequest>,
+    },
+    /// Persist the epoch up to which this node has had no gap, for [`StartState`](crate::StartState). After a failure, the next start
+    /// may just check for a second signer.
+    StoreWatched(Epoch),
     /// Verify the BLS signatures in `items`, which may be partial or complete. Pass the results back to the duty engine as
     /// `Input::Verified`.
     Verify {
@@ -264,8 +277,8 @@ pub enum Fetch {
     Attestation(Vec<AttesterDuty>),
     Block {
         key: GroupKey,
-        /// The proposer's complete RANDAO reveal.
-        randao_reveal: SignatureBytes,
+        /// The proposer's complete RANDAO reveal. From Izar on, the caller gets the proof itself from the keeper.
+        randao_reveal: eth::Reveal,
         from_builders: bool,
         /// Whether a peer speaks only Charon's protocol. A locally built block is then sent in full, and a large one may miss consensus.
         has_old_peer: bool,
@@ -313,6 +326,8 @@ pub enum Publication {
     /// The messages with which a proposer authenticates its requests to block builders (`BuilderRequestAuth` in the builder specification).
     /// Each has the validator's combined signature.
     BuilderRequests(Vec<SignedBuilderRequestAuth>),
+    /// Any message from Izar on.
+    Xmss(crate::XmssPublication),
 }
 
 /// One BLS signature in an `Output::Verify` request, with the signing root and the key to verify it against.

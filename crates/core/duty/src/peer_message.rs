@@ -58,6 +58,8 @@ pub enum PeerMessage {
     BlockRequest { slot: Slot, root: Root },
     /// The response to a `BlockRequest`: the block with its payload and blobs. This message is used only before Gloas.
     WholeBlock(Arc<Proposal>),
+    /// Votes and releases from the peer's keeper to this node's, from Izar on. The engine does not read them.
+    Keeper { duty: Duty, messages: Vec<Vec<u8>> },
     /// The head that the sender's sync committee members would sign, or have signed.
     SyncHead { slot: Slot, head: SyncHead },
 }
@@ -72,6 +74,7 @@ impl PeerMessage {
             | PeerMessage::Slashed(_)
             | PeerMessage::Evidence(_) => None,
             PeerMessage::Skip { duty, .. }
+            | PeerMessage::Keeper { duty, .. }
             | PeerMessage::ValueRequest { duty, .. }
             | PeerMessage::Value { duty, .. } => Some(*duty),
             PeerMessage::Payload(block) => Some(Duty::new(block.slot(), DutyKind::Payload)),

@@ -16,6 +16,14 @@ pub enum Reason {
     Expired,
     /// The duty belongs to a fork that this release does not know.
     UnknownFork,
+    /// The request is for a BLS signature, which the chain no longer takes from Izar on.
+    BlsEnded,
+    /// The validator's post-quantum key had too few free leaves.
+    NoFreeLeaf,
+    /// The keeper could not use the validator's post-quantum key.
+    PqKeyUnavailable,
+    /// After a gap, the node watches one attestation duty pass, to see whether somebody else signs.
+    AwaitsDuty,
     /// The local beacon node did not return the data for the duty, such as attestation data or a block.
     BeaconNodeSilent,
     /// The duty could not be signed: too few peers took part in consensus to agree on its data.
@@ -207,11 +215,15 @@ impl Step {
 
 impl Reason {
     /// Every reason why a duty or request can fail, in declaration order. docs/operate/reasons.md documents them for operators.
-    pub const ALL: [Reason; 71] = [
+    pub const ALL: [Reason; 75] = [
         Reason::NotOurDuty,
         Reason::TooEarly,
         Reason::Expired,
         Reason::UnknownFork,
+        Reason::BlsEnded,
+        Reason::NoFreeLeaf,
+        Reason::PqKeyUnavailable,
+        Reason::AwaitsDuty,
         Reason::BeaconNodeSilent,
         Reason::Undecided,
         Reason::RandaoIncomplete,
@@ -298,6 +310,7 @@ impl Reason {
             | Reason::TooEarly
             | Reason::Expired
             | Reason::UnknownFork
+            | Reason::BlsEnded
             | Reason::DutiesUnknown
             | Reason::TooManyRequests => Step::Schedule,
             Reason::SelectionsMissing | Reason::NotAnAggregator | Reason::SelectionIncomplete => Step::Select,
@@ -347,9 +360,12 @@ impl Reason {
             | Reason::Brake
             | Reason::AttestedElsewhere
             | Reason::BlocksUnsearched
+            | Reason::AwaitsDuty
             | Reason::ValidatorSlashed
             | Reason::SharesExpired => Step::Permit,
             Reason::ValidatorClientSilent
+            | Reason::NoFreeLeaf
+            | Reason::PqKeyUnavailable
             | Reason::WrongSignature
             | Reason::NotTheDecidedValue
             | Reason::SignedOtherwise
@@ -438,6 +454,7 @@ mod tests {
         let responses = [
             Reason::NotOurDuty,
             Reason::TooEarly,
+            Reason::BlsEnded,
             Reason::NotTheDecidedValue,
             Reason::TooManyRequests,
             Reason::SelectionIncomplete,

@@ -4,7 +4,7 @@ mod requests;
 mod resolved;
 mod retries;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use eth::{AttesterDuty, Epoch, Fork, Root, Slot, ValidatorIndex};
@@ -284,7 +284,16 @@ impl Schedule {
     /// outdated, so that they are requested again.
     pub(crate) fn set_head(&mut self, window: &Window, head: Head) {
         let epoch = window.spec().epoch_of(head.slot);
-        self.outdate_if_moved(epoch, head.previous_dependent_root);
+        // Izar draws the duties of its first epoch again, so they depend on a later block. Beacon nodes differ in which root they name.
+        let is_drawn_again = window.spec().fork_epoch(Fork::Izar) == Some(epoch)
+            && self
+                .epochs
+                .get(&epoch)
+                .is_some_and(|resolved| resolved.attester_dependent_root == head.current_dependent_root);
+        self.outdate_if_moved(
+            epoch,
+            if is_drawn_again { head.current_dependent_root } else { head.previous_dependent_root },
+        );
         self.outdate_if_moved(Epoch(epoch.0 + 1), head.current_dependent_root);
         self.outdate_if_proposers_moved(epoch, &head);
         self.refetch_payload_committee(window, head.slot);
@@ -362,6 +371,15 @@ impl Schedule {
         }
     }
 
+    /// The validators that are known to propose in `slot` or later.
+    pub(crate) fn proposers_from(&self, slot: Slot) -> BTreeSet<GroupKey> {
+        self.epochs
+            .values()
+            .flat_map(|resolved| resolved.proposers.range(slot..))
+            .map(|(_, proposer)| proposer.key)
+            .collect()
+    }
+
     /// Returns the head block that this node last adopted from its beacon nodes' head events, or `None` before the first one.
     pub(crate) fn head(&self) -> Option<&Head> {
         self.head.as_ref()
@@ -400,6 +418,11 @@ impl Schedule {
             return false;
         }
         match duty.kind {
+            DutyKind::Aggregator | DutyKind::SyncMessage | DutyKind::SyncContribution
+                if !window.spec().has_bls(duty.slot) =>
+            {
+                false
+            }
             DutyKind::Proposer => self.proposer(window, duty.slot).is_some(),
             DutyKind::Attester | DutyKind::Aggregator => {
                 self.attesters(window, duty.slot).is_some_and(|on_duty| !on_duty.is_empty())

@@ -47,6 +47,8 @@ pub struct SearchResult {
     pub head: Root,
     pub head_slot: Slot,
     pub attestations: Vec<IncludedAttestation>,
+    /// The slot of the earliest duty that the search has looked for.
+    pub first_duty: Option<Slot>,
 }
 
 /// An aggregate attestation in a block, to which some of the cluster's validators have contributed.

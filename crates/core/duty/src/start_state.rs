@@ -34,6 +34,9 @@ pub struct StartState {
     /// The highest target epoch among the slashing DB's records, for the gap check. It must not come from a floor, which a start or a
     /// single peer can raise.
     pub last_attested: Option<Epoch>,
+    /// The latest [`Output::StoreWatched`](crate::Output::StoreWatched).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watched: Option<Epoch>,
     /// What the previous run has seen the peers sign. They ask for it in their own rollback checks.
     #[serde(skip)]
     pub peer_memory: Option<PeerMemory>,

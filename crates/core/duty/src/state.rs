@@ -20,6 +20,10 @@ pub(crate) struct DutyState {
     /// The consensus instance. `None` until the duty begins or a peer sends a message for it, and for duties without consensus.
     pub(crate) agreement: Option<Box<Agreement>>,
     pub(crate) signatures: PartialSignatures,
+    /// Takes the place of `signatures` from Izar on.
+    pub(crate) keepers: crate::keepers::KeeperSignings,
+    /// For a block proposal from Izar on: the proposer, and the root of its VRF proof.
+    pub(crate) reveal: Option<(GroupKey, eth::Root)>,
     pub(crate) requests: Vec<(RequestId, ClientQuery)>,
     /// A step that is scheduled for later, such as sending the payload envelope or refetching payload attestation data, and when it is due.
     pub(crate) planned: Option<(PlannedStep, Time)>,
@@ -113,6 +117,29 @@ pub(crate) enum PlannedStep {
 impl DutyState {
     pub(crate) fn new(duty: Duty) -> DutyState {
         DutyState { signatures: PartialSignatures::new(duty), ..DutyState::default() }
+    }
+
+    /// The operators that have sent a partial signature, or whose keepers have voted.
+    pub(crate) fn signers(&self, assignment: &Assignment) -> Vec<bls::ShareIndex> {
+        match self.keepers.get(&assignment.key) {
+            Some(signing) => signing.voters.iter().copied().map(crate::config::share_of).collect(),
+            None => self.signatures.shares(assignment),
+        }
+    }
+
+    pub(crate) fn is_signed(&self, assignment: &Assignment) -> bool {
+        self.signatures.signature(assignment).is_some()
+            || self.keepers.get(&assignment.key).is_some_and(|signing| signing.is_signed)
+    }
+
+    pub(crate) fn note_published(&mut self, assignment: &Assignment) {
+        self.signatures.publish(assignment);
+        self.keepers.entry(assignment.key).and_modify(|signing| signing.is_published = true);
+    }
+
+    pub(crate) fn is_published(&self, assignment: &Assignment) -> bool {
+        self.signatures.is_published(assignment)
+            || self.keepers.get(&assignment.key).is_some_and(|signing| signing.is_published)
     }
 
     pub(crate) fn is_agreeing(&self) -> bool {

@@ -392,7 +392,11 @@ impl Content {
                 (own.dealer, &own.validators) == (others.dealer, &others.validators)
             }
             (Content::PqKeys(own), Content::PqKeys(others)) => {
-                *own == threshold_xmss::Plan { vrf_first_slot: own.vrf_first_slot, ..others.clone() }
+                *own == threshold_xmss::Plan {
+                    first_epoch: own.first_epoch,
+                    vrf_first_slot: own.vrf_first_slot,
+                    ..others.clone()
+                }
             }
             _ => self == other,
         }

@@ -87,8 +87,10 @@ def shuffled(index: int, count: int, seed: bytes) -> int:
 
 
 def vectors() -> Iterator[tuple[str, bytes]]:
-    numbers = b"".join(number.to_bytes(4) for number in (528, 100, 64))
-    terms = digest("terms", bytes([9] * 32), CHAIN_ID, bytes([4, 0, 1]), numbers, VALIDATOR)
+    numbers = b"".join(number.to_bytes(4) for number in (528, 3, 100, 64))
+    terms = digest(
+        "terms", bytes([9] * 32), CHAIN_ID, bytes([4, 0, 1]), numbers, VALIDATOR, VALIDATOR + bytes([7] * 20)
+    )
     pairing = digest("pairing", terms, bytes([1] * 3), b"", terms, bytes([2] * 3), b"")
     parameter = digest("parameter", CHAIN_ID, VALIDATOR, pairing)[:20]
     yield from (("terms", terms), ("pairing", pairing), ("parameter", parameter))
@@ -115,6 +117,10 @@ def vectors() -> Iterator[tuple[str, bytes]]:
     yield "channel", derive(secret, "channel", pairing, bytes([1, 2]))
     yield "query", derive(secret, "query", *session)
     yield "response", derive(secret, "response", *session, b"capsule", bytes([4] * 32))
+
+    subject = (130).to_bytes(8) + bytes([2]) + (3).to_bytes(8) + bytes([5] * 32)
+    vote = bytes([1]) + bytes([6] * 40) + subject + (257).to_bytes(4) + b"terms"
+    yield "vote", vote + derive(secret, "signing", bytes([0, 1]), bytes([7] * 32), bytes([8] * 32), vote)
 
 
 if __name__ == "__main__":

@@ -9,19 +9,20 @@ use eth::Root;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::batch::{BATCH_LEAVES, Batch, MASKED_BYTES, Place};
+use crate::batch::Batch;
 use crate::derive::hash;
+use crate::opening::Opening;
 use crate::operators::SeedName;
 use crate::record::{Failure, Passed};
-use crate::scheme::{CHAINS, Message, PublicKey, STEPS, signature};
-use crate::search::{codeword, search};
-use crate::seeds::{Seeds, term_key};
+use crate::scheme::{Message, PublicKey};
+use crate::search::search;
+use crate::seeds::Seeds;
 use crate::shuffle::{COIN_LEAF, leaf_at};
-use crate::sponge::{DIGEST_BYTES, Digest};
+use crate::sponge::Digest;
 use crate::tree::Tree;
 
 /// The audit signs at the positions below this one, and nothing else ever does. Each signature costs a search, so unit tests make fewer.
-pub(crate) const AUDITED: usize = if cfg!(test) { 2 } else { 256 };
+pub(crate) const AUDITED: usize = if cfg!(test) { 2 } else { crate::calendar::FIRST_POSITION as usize };
 
 /// The signatures whose terms travel together.
 const GROUP: usize = if cfg!(test) { 1 } else { 8 };
@@ -35,18 +36,6 @@ pub(crate) enum Round {
     Votes,
     /// Opens the codewords of this group of positions.
     Release(u8),
-}
-
-/// The values that a round opens in one leaf.
-pub(crate) struct Opening {
-    pub(crate) leaf: u32,
-    places: Vec<Place>,
-}
-
-impl Opening {
-    pub(crate) fn batch(&self) -> u32 {
-        self.leaf / BATCH_LEAVES
-    }
 }
 
 /// One keeper's audit of one key. A restart repeats it, which opens the same values again.
@@ -128,13 +117,14 @@ impl Audit {
 
     /// Returns what a round opens, or `None` if this keeper has not reached it. So it releases nothing before it has everybody's votes.
     pub(crate) fn openings(&self, round: Round) -> Option<Vec<Opening>> {
-        let start = |leaf| Opening { leaf, places: vec![Place::START] };
+        let start = |leaf| Opening::start(self.key, leaf);
         let at_codeword = |position: usize| {
-            let leaf = self.leaf_at(position)?;
-            let digits = codeword(&self.key, leaf, &self.message, self.randomizers.get(position)?)?;
-            let places =
-                digits.iter().enumerate().map(|(chain, digit)| Place { chain, step: usize::from(*digit) });
-            Some(Opening { leaf, places: places.filter(|place| place.step < STEPS).collect() })
+            Opening::codeword(
+                self.key,
+                self.leaf_at(position)?,
+                &self.message,
+                self.randomizers.get(position)?,
+            )
         };
 
         match round {
@@ -143,20 +133,6 @@ impl Audit {
             Round::Release(group) => {
                 (0..GROUP).map(|at| at_codeword(usize::from(group) * GROUP + at)).collect()
             }
-        }
-    }
-
-    /// Appends the terms that `receiver` lacks for one opening.
-    pub(crate) fn write_terms(
-        &self,
-        receiver: u8,
-        opening: &Opening,
-        batch: &Batch,
-        seeds: &Seeds,
-        terms: &mut Vec<u8>,
-    ) {
-        for name in SeedName::between(self.operators, self.me, receiver) {
-            terms.extend(self.term(name, opening, batch, seeds).iter());
         }
     }
 
@@ -198,37 +174,18 @@ impl Audit {
         seeds: &Seeds,
         unread: &mut BTreeMap<u8, &[u8]>,
     ) -> Result<Vec<Digest>, Failure> {
-        let row = batch.row(opening.leaf);
-        let mut values = Vec::from_iter(opening.places.iter().map(|place| place.read(row)));
-        let mut add = |term: &[u8]| {
-            values.as_flattened_mut().iter_mut().zip(term).for_each(|(byte, mask)| *byte ^= mask)
-        };
-
         let mut lacking = BTreeMap::new();
         for (peer, terms) in unread {
             for name in SeedName::between(self.operators, *peer, self.me) {
-                let copy =
-                    terms.split_off(..opening.places.len() * DIGEST_BYTES).ok_or(Failure::UnequalTerms)?;
+                let copy = terms.split_off(..opening.term_bytes()).ok_or(Failure::UnequalTerms)?;
                 if *lacking.entry(name).or_insert(copy) != copy {
                     return Err(Failure::UnequalTerms);
                 }
             }
         }
 
-        lacking.into_values().for_each(&mut add);
-        for name in SeedName::all(self.operators).filter(|name| name.is_held_by(self.me)) {
-            add(&self.term(name, opening, batch, seeds));
-        }
-
-        let leads_to_end = |(&Place { chain, step }, value): (&Place, &Digest)| {
-            self.key.parameter().end_of(opening.leaf, chain, step, *value)
-                == Place { chain, step: STEPS }.read(row)
-        };
-        if opening.places.iter().zip(&values).all(leads_to_end) {
-            Ok(values)
-        } else {
-            Err(Failure::SpoiledLeaf)
-        }
+        let own = opening.terms(batch, seeds, self.me);
+        opening.unmask(batch, own.all().chain(lacking.values().copied())).ok_or(Failure::SpoiledLeaf)
     }
 
     fn verify(
@@ -238,13 +195,7 @@ impl Audit {
         opened: &[Digest],
         upper: &Tree,
     ) -> Result<(), Failure> {
-        let leaf = opening.leaf;
-        let mut values: [Digest; CHAINS] =
-            std::array::from_fn(|chain| Place { chain, step: STEPS }.read(batch.row(leaf)));
-        opening.places.iter().zip(opened).for_each(|(place, value)| values[place.chain] = *value);
-
-        let path = Vec::from_iter(batch.tree(&self.key.parameter()).path(leaf).chain(upper.path(leaf)));
-        let signature = signature(leaf, &self.randomizers[self.verified], &values, &path);
+        let signature = opening.signature(batch, upper, &self.randomizers[self.verified], opened);
         if !self.key.accepts(&self.message, &signature) {
             return Err(Failure::SpoiledLeaf);
         }
@@ -254,16 +205,6 @@ impl Audit {
         }
         self.verified += 1;
         Ok(())
-    }
-
-    fn term(&self, name: SeedName, opening: &Opening, batch: &Batch, seeds: &Seeds) -> Zeroizing<Vec<u8>> {
-        let mut whole = [0; MASKED_BYTES];
-        term_key(&seeds.masks[&name], &self.key.parameter(), batch.salt())
-            .add_stream(opening.leaf, &mut whole);
-
-        let term = Zeroizing::new(Vec::from_iter(opening.places.iter().flat_map(|place| place.read(&whole))));
-        crate::scheme::wipe(&mut whole);
-        term
     }
 
     fn leaf_at(&self, position: usize) -> Option<u32> {

@@ -7,6 +7,7 @@
 //! The keeper saves each result before it tells a peer. So it can crash at any moment, and the network may lose or repeat anything.
 
 mod exchange;
+mod handover;
 mod progress;
 mod work;
 
@@ -46,6 +47,8 @@ pub struct Ceremony<H> {
     unanswered: BTreeMap<u8, (Topic, Option<Ephemeral>)>,
     /// The peers whose last response was of no use, and which are asked for their report next.
     stalled: BTreeSet<u8>,
+    /// The keys that the signer has.
+    handed: BTreeMap<usize, handover::Handed>,
 }
 
 impl<H: Host> Ceremony<H> {
@@ -90,6 +93,7 @@ impl<H: Host> Ceremony<H> {
             reports: BTreeMap::new(),
             unanswered: BTreeMap::new(),
             stalled: BTreeSet::new(),
+            handed: BTreeMap::new(),
         };
 
         if ceremony.record.paired.is_none() && ceremony.is_unfinished() {
@@ -112,9 +116,9 @@ impl<H: Host> Ceremony<H> {
         &mut self.host
     }
 
-    /// Gives up, unless the keys are complete.
+    /// Gives up, unless this keeper has passed all keys: a peer may then have completed, and its keys need these seeds.
     pub fn abandon(&mut self) -> Result<(), H::Error> {
-        self.fail(Failure::Abandoned)
+        if self.has_passed(self.record.me) { Ok(()) } else { self.fail(Failure::Abandoned) }
     }
 
     /// Begins another check of all that is on disk.

@@ -23,12 +23,16 @@ pub trait Host {
     /// Whatever the disk has, since the ceremony checks it.
     fn read_manifest(&mut self, key: usize) -> Option<Vec<u8>>;
     fn read_batch(&mut self, key: usize, number: u32) -> Option<Vec<u8>>;
+    fn read_vrf_cache(&mut self, key: usize) -> Option<Vec<u8>>;
+
+    /// The upper part of a VRF tree, which is public.
+    fn write_vrf_cache(&mut self, key: usize, bytes: &[u8]) -> Result<(), Self::Error>;
 
     /// A crash may lose or damage what these two write, until `sync` has returned.
     fn write_manifest(&mut self, key: usize, bytes: &[u8]) -> Result<(), Self::Error>;
     fn write_batch(&mut self, key: usize, number: u32, bytes: &[u8]) -> Result<(), Self::Error>;
     fn sync(&mut self, key: usize) -> Result<(), Self::Error>;
 
-    /// Deletes all manifests and batches.
+    /// Deletes all manifests, batches and VRF caches.
     fn delete_stock(&mut self) -> Result<(), Self::Error>;
 }

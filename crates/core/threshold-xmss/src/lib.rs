@@ -9,18 +9,20 @@
 //! which is public. It comes in *batches*, which the *manifest* lists. A *keeper* holds one operator's seeds.
 //!
 //! Read next: [`Plan`] says which keys to make, a [`Ceremony`] makes them, its [`Record`] is the result, and [`registration`] has the
-//! owner's call data.
+//! owner's call data. [`signing`] signs duties with them.
 
 #![forbid(unsafe_code)]
 
 mod audit;
 mod batch;
+mod calendar;
 mod ceremony;
 mod dealer;
 mod derive;
 mod host;
 mod manifest;
 mod messages;
+mod opening;
 mod operators;
 mod pairing;
 mod plan;
@@ -31,6 +33,7 @@ mod search;
 mod seeds;
 mod session;
 mod shuffle;
+pub mod signing;
 mod sponge;
 mod stock;
 #[cfg(test)]
@@ -40,6 +43,7 @@ mod tree;
 mod vectors;
 
 pub use batch::BATCH_BYTES;
+pub use calendar::{Calendar, Rate};
 pub use ceremony::{Ceremony, Pace, Progress, Stage};
 pub use dealer::Dealer;
 pub use host::Host;

@@ -1,11 +1,12 @@
 //! Which keys a ceremony makes. Every operator approves this.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use eth::{PublicKeyBytes, Root};
+use eth::{Address, PublicKeyBytes, Root};
 use serde::{Deserialize, Serialize};
 
 use crate::batch::{BATCH_BYTES, BATCH_LEAVES};
+use crate::calendar::{Calendar, FIRST_POSITION, Rate};
 use crate::derive::hash;
 use crate::manifest::MAX_LEAVES;
 use crate::operators::{MAX_OPERATORS, MIN_OPERATORS};
@@ -17,7 +18,8 @@ pub const MAX_VALIDATORS: usize = 64;
 /// The slots of a VRF tree: 12.8 years on mainnet.
 pub const VRF_SLOTS: u32 = 1 << 25;
 
-/// The coin and the audit use 257 leaves.
+/// The leaves of the coin and the audit.
+const SPENT_LEAVES: u32 = FIRST_POSITION + 1;
 const MIN_LEAVES: u32 = 512;
 
 /// The epochs of a year on mainnet.
@@ -33,34 +35,49 @@ pub enum Size {
     Core,
     /// Three times in two epochs, which adds payload votes.
     PayloadVotes,
+    /// 32 times an epoch, for a chain on which a few validators propose all blocks.
+    TestNetwork,
 }
 
 impl Size {
-    /// The leaves for this many epochs, including the reserve.
-    fn rate(self) -> (u64, u64) {
+    pub fn rate(self) -> Rate {
+        let (positions, epochs) = match self {
+            Size::Small => (1, 16),
+            Size::Core => (9, 8),
+            Size::PayloadVotes => (3, 2),
+            Size::TestNetwork => (32, 1),
+        };
+        Rate { positions, epochs }
+    }
+
+    /// The leaves of a default key, including its reserve, and the epochs that it lasts.
+    fn default_key(self) -> (u64, u64) {
         match self {
             Size::Small => (16_384, 2 * YEAR),
             Size::Core => (280_000, 3 * YEAR),
             Size::PayloadVotes => (372_000, 3 * YEAR),
+            Size::TestNetwork => (8_192, 256),
         }
     }
 
-    pub fn default_years(self) -> u64 {
-        self.rate().1 / YEAR
+    pub fn default_epochs(self) -> u64 {
+        self.default_key().1
     }
 
     pub fn leaves_for(self, epochs: u64) -> u32 {
-        let (leaves, in_epochs) = self.rate();
-        let needed = leaves.saturating_mul(epochs).div_ceil(in_epochs).min(u64::from(u32::MAX / 2)) as u32;
+        let (leaves, in_epochs) = self.default_key();
+        let with_reserve = leaves.saturating_mul(epochs).div_ceil(in_epochs);
+        let without = self.rate().positions_in(epochs).saturating_add(SPENT_LEAVES.into());
+
+        let needed = with_reserve.max(without).min(u64::from(u32::MAX / 2)) as u32;
         needed.next_multiple_of(BATCH_LEAVES).max(MIN_LEAVES)
     }
 
     /// For how many epochs a key with these leaves can sign this often.
     pub fn epochs_of(self, leaves: u32) -> u64 {
-        let (all, in_epochs) = self.rate();
-        let most = u64::from(leaves.saturating_sub(257)) * 16;
-        let at_pace = most / [1, 18, 24][self as usize];
-        at_pace.min(u64::from(leaves) * in_epochs / all)
+        let ((all, in_epochs), rate) = (self.default_key(), self.rate());
+        let at_rate = u64::from(leaves.saturating_sub(SPENT_LEAVES)) * rate.epochs / rate.positions;
+        at_rate.min(u64::from(leaves) * in_epochs / all)
     }
 }
 
@@ -71,8 +88,12 @@ pub struct Plan {
     pub dealer: u8,
     /// The BLS keys of the validators. They need not be in the cluster lock.
     pub validators: Vec<PublicKeyBytes>,
+    /// The validators that are not in the lock, and that the cluster runs from Izar on. Each has its fee recipient.
+    pub joining: BTreeMap<PublicKeyBytes, Address>,
     pub size: Size,
     pub leaves: u32,
+    /// The date of each key's first position.
+    pub first_epoch: u32,
     pub vrf_first_slot: u32,
     pub vrf_slots: u32,
 }
@@ -100,11 +121,20 @@ impl Plan {
             Err(format!(
                 "a post-quantum key can have {MIN_LEAVES} to {MAX_LEAVES} leaves: choose a shorter lifetime"
             ))
+        } else if self.joining.keys().any(|key| !self.validators.contains(key)) {
+            Err("a joining validator gets no key".to_owned())
         } else if usize::from(self.dealer) >= operators || !has_slots {
             Err("its dealer or its range of slots does not exist".to_owned())
         } else {
             Ok(())
         }
+    }
+
+    /// The same for every key of the plan.
+    pub fn calendar(&self) -> Calendar {
+        let rate = self.size.rate();
+        let positions = rate.positions_in(self.size.epochs_of(self.leaves)) as u32;
+        Calendar { first_epoch: self.first_epoch.into(), positions, rate }
     }
 
     pub(crate) fn batches(&self) -> u32 {
@@ -131,12 +161,18 @@ pub struct Terms {
 
 impl Terms {
     pub(crate) fn hash(&self) -> Root {
-        let Plan { dealer, validators, size, leaves, vrf_first_slot, vrf_slots } = &self.plan;
-        let numbers = [leaves, vrf_first_slot, vrf_slots].map(|number| number.to_be_bytes());
+        let Plan { dealer, validators, joining, size, leaves, first_epoch, vrf_first_slot, vrf_slots } =
+            &self.plan;
+        let numbers = [leaves, first_epoch, vrf_first_slot, vrf_slots].map(|number| number.to_be_bytes());
         let keys = Vec::from_iter(validators.iter().flat_map(|key| key.0));
+        let joining =
+            Vec::from_iter(joining.iter().flat_map(|(key, recipient)| key.0.into_iter().chain(recipient.0)));
 
         let bytes = [self.operators, *dealer, *size as u8];
-        hash("terms", &[&self.id.0, &self.chain_id.to_be_bytes(), &bytes, numbers.as_flattened(), &keys])
+        hash(
+            "terms",
+            &[&self.id.0, &self.chain_id.to_be_bytes(), &bytes, numbers.as_flattened(), &keys, &joining],
+        )
     }
 
     /// P commits to the chain and the validator, so a stock has one proof of possession. `pairing` has every keeper's nonce.
@@ -153,10 +189,24 @@ mod tests {
     #[test]
     fn a_key_lasts_as_long_as_it_was_planned_and_a_small_one_ends_soon_in_the_core() {
         for (size, leaves) in [(Size::Small, 16_384), (Size::Core, 280_000), (Size::PayloadVotes, 372_000)] {
-            let epochs = size.default_years() * YEAR;
+            let epochs = size.default_epochs();
             assert_eq!((size.leaves_for(epochs), size.epochs_of(leaves)), (leaves, epochs));
         }
         assert_eq!(Size::Core.epochs_of(16_384) / 225, 63);
         assert_eq!((Size::Core.leaves_for(1), Size::Core.epochs_of(512)), (512, 226));
+    }
+
+    #[test]
+    fn a_calendar_lasts_as_planned_and_dates_no_leaf_that_the_key_lacks() {
+        for size in [Size::Small, Size::Core, Size::PayloadVotes, Size::TestNetwork] {
+            for epochs in [1, 7, 40, 999, size.default_epochs()] {
+                let leaves = size.leaves_for(epochs);
+                let calendar =
+                    Plan { size, leaves, first_epoch: 5, ..crate::tests::terms(4, 1).plan }.calendar();
+
+                assert!(calendar.end() >= 5 + epochs, "{size:?} for {epochs}");
+                assert!(calendar.positions + SPENT_LEAVES <= leaves, "{size:?} for {epochs}");
+            }
+        }
     }
 }

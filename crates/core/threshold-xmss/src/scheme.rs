@@ -1,5 +1,6 @@
 //! leanXMSS 0.3: its sizes, addresses and hashes. Nothing here involves more than one operator.
 
+use eth::Root;
 use serde::{Deserialize, Serialize};
 use sha3::{Digest as _, Keccak256};
 use zeroize::Zeroizing;
@@ -17,16 +18,28 @@ const PREFIX_BYTES: usize = DIGEST_BYTES + ADDRESS_BYTES;
 /// A signing root and eight zero bytes.
 pub(crate) type Message = [u8; 40];
 
+pub(crate) fn message(signing_root: Root) -> Message {
+    std::array::from_fn(|at| signing_root.0.get(at).copied().unwrap_or(0))
+}
+
 /// The step of each chain that a signature shows.
 pub(crate) type Codeword = [u8; CHAINS];
 
 /// The public parameter P, followed by the tree's root.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PublicKey(#[serde(with = "const_hex::serde")] pub [u8; 40]);
 
 /// The root of the tree that gives a validator's RANDAO reveals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VrfRoot(#[serde(with = "const_hex::serde")] pub [u8; 40]);
+
+impl VrfRoot {
+    /// Whether `proof` is the RANDAO reveal of `slot`.
+    pub fn has_revealed(&self, slot: u64, proof: &[u8]) -> bool {
+        <&[u8; _]>::try_from(proof)
+            .is_ok_and(|proof| eth_xmss_vrf::vrf::verify_bytes(&self.0, slot, proof).is_ok())
+    }
+}
 
 impl PublicKey {
     pub(crate) fn new(parameter: Parameter, root: Digest) -> PublicKey {
@@ -35,6 +48,11 @@ impl PublicKey {
 
     pub(crate) fn parameter(&self) -> Parameter {
         Parameter(cut(&self.0))
+    }
+
+    /// Whether this key has signed the signing root.
+    pub fn has_signed(&self, signing_root: Root, signature: &[u8]) -> bool {
+        self.accepts(&message(signing_root), signature)
     }
 
     /// Asks the Ethereum Foundation's verifier.

@@ -4,6 +4,7 @@ mod cheaters;
 mod crashes;
 mod derivations;
 mod hostile_node;
+mod signing;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ struct Disk {
     /// By key and batch. A manifest has no number.
     stock: BTreeMap<(usize, Option<u32>), Vec<u8>>,
     unsynced: Vec<(usize, Option<u32>)>,
+    vrf_caches: BTreeMap<usize, Vec<u8>>,
     confirmed: Option<Code>,
     has_backup: bool,
     /// The power fails at the write that brings this to zero.
@@ -82,6 +84,15 @@ impl Host for Machine {
         self.disk.borrow().stock.get(&(key, Some(number))).cloned()
     }
 
+    fn read_vrf_cache(&mut self, key: usize) -> Option<Vec<u8>> {
+        self.disk.borrow().vrf_caches.get(&key).cloned()
+    }
+
+    fn write_vrf_cache(&mut self, key: usize, bytes: &[u8]) -> Result<(), PowerCut> {
+        self.disk.borrow_mut().write()?.vrf_caches.insert(key, bytes.to_vec());
+        Ok(())
+    }
+
     fn write_manifest(&mut self, key: usize, bytes: &[u8]) -> Result<(), PowerCut> {
         self.disk.borrow_mut().put((key, None), bytes)
     }
@@ -103,10 +114,18 @@ impl Host for Machine {
 
 const CHAIN_ID: u64 = 560_048;
 
-fn terms(operators: u8, keys: u8) -> Terms {
+pub(crate) fn terms(operators: u8, keys: u8) -> Terms {
     let validators = (1..=keys).map(|byte| PublicKeyBytes([byte; 48])).collect();
-    let plan =
-        Plan { dealer: 0, validators, size: Size::Core, leaves: 528, vrf_first_slot: 100, vrf_slots: 64 };
+    let plan = Plan {
+        dealer: 0,
+        validators,
+        joining: BTreeMap::new(),
+        size: Size::Core,
+        leaves: 528,
+        first_epoch: 3,
+        vrf_first_slot: 100,
+        vrf_slots: 64,
+    };
     Terms { id: Root([9; 32]), chain_id: CHAIN_ID, operators, plan }
 }
 

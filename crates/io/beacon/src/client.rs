@@ -51,6 +51,7 @@ mod sync;
 mod sync_cache;
 mod transport;
 mod validators;
+mod xmss_keys;
 
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicBool;
@@ -131,6 +132,7 @@ pub(crate) struct Inner {
     /// has the payload's block. So the client watches this root to learn when it can submit the payload.
     published_block: watch::Sender<Root>,
     sync_cache: Mutex<sync_cache::SyncCache>,
+    xmss_keys: Mutex<xmss_keys::XmssKeys>,
 }
 
 impl Client {
@@ -162,6 +164,7 @@ impl Client {
                 metrics,
                 validation: Mutex::default(),
                 builders: Mutex::default(),
+                xmss_keys: Mutex::default(),
                 published_block: watch::Sender::default(),
                 sync_cache: Mutex::default(),
             }),

@@ -181,7 +181,7 @@ impl Error {
 
     /// Whether any beacon node rejected the request as invalid or unsupported. That beacon node may just lack this form of the request, so
     /// another API path or HTTP method may still work.
-    pub(crate) fn has_rejection(&self) -> bool {
+    pub fn has_rejection(&self) -> bool {
         let refuses = |failure: &EndpointFailure| failure.problem.is_rejection();
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
     }

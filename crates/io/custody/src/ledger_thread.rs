@@ -34,6 +34,8 @@ pub(crate) enum Message {
     Command(Command, EpochClock, oneshot::Sender<Reply>),
     Slashed(BTreeSet<GroupKey>),
     Expire(Epoch),
+    /// Adds validators that sign only with post-quantum keys.
+    Register(BTreeSet<GroupKey>, oneshot::Sender<bool>),
     PromisedHandover(oneshot::Sender<Option<Handover>>),
     Page(PageRequest, oneshot::Sender<Page>),
     Compact,
@@ -181,6 +183,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             }
             Message::Expire(last_epoch) => self.expire(last_epoch, present),
             Message::Slashed(validators) => self.slashed = validators,
+            Message::Register(validators, response) => {
+                let _ = response
+                    .send(self.ledger.as_mut().is_some_and(|ledger| ledger.register(validators).is_ok()));
+            }
             Message::Compact => {
                 if let Some(ledger) = &mut self.ledger
                     && let Err(error) = ledger.compact()

@@ -304,9 +304,11 @@ impl Message {
     }
 
     fn is_of_unknown_fork(&self, spec: &Spec) -> bool {
+        // To the BLS keys, Izar is as good as unknown.
+        let is_unknown = |epoch| spec.check_known(epoch).is_err() || !spec.fork_at(epoch).has_bls();
         match self {
-            Message::Duty(signed) => spec.check_known(signed.purpose(spec).1).is_err(),
-            Message::Payload(payload) => spec.check_known(spec.epoch_of(payload.slot())).is_err(),
+            Message::Duty(signed) => is_unknown(signed.purpose(spec).1),
+            Message::Payload(payload) => is_unknown(spec.epoch_of(payload.slot())),
             Message::Registration(_) | Message::Deposit(..) => false,
         }
     }

@@ -94,6 +94,20 @@ impl Custody {
         reply.unwrap_or_else(|| Reply::Refused(Rejection::LedgerClosed.to_string()))
     }
 
+    /// Adds validators to the ledger that are not in the cluster lock. Returns whether that is on disk.
+    pub async fn register(&self, validators: BTreeSet<GroupKey>) -> bool {
+        self.state.request(|response| Message::Register(validators, response)).await == Some(true)
+    }
+
+    /// Returns for each message and validator whether it may be signed: the ledger has recorded it, or it is harmless.
+    pub(crate) async fn permits(
+        &self,
+        wanted: &[(ReducedMessage, Root, Vec<GroupKey>)],
+    ) -> impl Fn(&ReducedMessage, Root, GroupKey) -> bool + use<> {
+        let granted = self.state.recorded_items(wanted).await;
+        move |message, root, key| is_permitted(&granted, message, root, key)
+    }
+
     /// Returns one page of the ledger's signing histories.
     ///
     /// # Errors
@@ -206,6 +220,13 @@ impl SharedState {
 /// The blocks and attestations that the ledger allows to be signed, each with its validator and its signing root.
 type Granted = BTreeSet<(GroupKey, slashing::Signable, Root)>;
 
+fn is_permitted(granted: &Granted, message: &ReducedMessage, root: Root, key: GroupKey) -> bool {
+    match message.ledger_entry() {
+        Some((_, signable)) => granted.contains(&(key, signable, root)),
+        None => message.is_harmless(),
+    }
+}
+
 /// Signs `message` with the key share of each validator in `keys` that may sign it. The others get `Denial::NotPermitted`. `root` is the
 /// message's signing root.
 ///
@@ -218,10 +239,7 @@ fn sign_if_permitted(
     root: Root,
     keys: &[GroupKey],
 ) -> Signatures {
-    let is_permitted = |key: &GroupKey| match message.ledger_entry() {
-        Some((_, signable)) => granted.contains(&(*key, signable, root)),
-        None => message.is_harmless(),
-    };
+    let is_permitted = |key: &GroupKey| is_permitted(granted, message, root, *key);
     let permitted_keys = keys.iter().filter(|key| is_permitted(key));
     let (hashed, signatures) = keyring.sign_root(root, permitted_keys);
     // `signatures` has one entry per permitted key (`None` if the keyring lacks the share). Add an entry for each refused key, so that the

@@ -102,7 +102,7 @@ impl<'de> Deserialize<'de> for Point {
 impl ReducedMessage {
     /// Extracts the fields that determine the message's signing root, so that the process that holds the key shares can compute the root
     /// without parsing a block. Returns `None` for a builder registration or a deposit, which a running node never signs.
-    pub(crate) fn of(message: &Message, spec: &Spec) -> Option<ReducedMessage> {
+    pub fn of(message: &Message, spec: &Spec) -> Option<ReducedMessage> {
         let other = |signed: &Signed| {
             let (purpose, epoch) = signed.purpose(spec);
             ReducedMessage::Other(purpose, epoch, signed.object_root(spec))

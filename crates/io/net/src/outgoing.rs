@@ -144,6 +144,7 @@ impl Content {
             Content::Message(PeerMessage::Payload(block) | PeerMessage::WholeBlock(block)) => {
                 block.to_ssz().len()
             }
+            Content::Message(PeerMessage::Keeper { messages, .. }) => messages.iter().map(Vec::len).sum(),
             Content::Message(_) => ENTRY_BYTES,
             Content::Partials(set, _) => {
                 set.partials.values().map(|partial| of_signed(&partial.signed)).sum()

@@ -17,7 +17,7 @@ pub(crate) struct Devnet {
     /// Number of nodes: 4, 7, 10 or 13
     #[arg(long, default_value = "4", value_parser = ["4", "7", "10", "13"], help_heading = "Cluster")]
     pub(crate) nodes: String,
-    /// Number of validators [default: 32]
+    /// Number of validators [default: 32, or 4 with Izar]
     #[arg(long, help_heading = "Cluster")]
     pub(crate) validators: Option<u64>,
     /// Generate the validator keys in a key ceremony (DKG) instead of splitting known keys
@@ -51,7 +51,7 @@ pub(crate) struct Devnet {
     #[arg(long)]
     pub(crate) json: bool,
 
-    /// Number of slots to run [default: 34]
+    /// Number of slots to run [default: 34, or until three epochs after Izar]
     #[arg(long, help_heading = "Course")]
     pub(crate) slots: Option<u64>,
     /// Kill a node at a slot: NODE@SLOT, with nodes numbered from 0 and slots from 1. Can be repeated
@@ -132,7 +132,7 @@ pub(crate) struct Devnet {
     #[arg(long, conflicts_with = "beacon_node", help_heading = "Chain")]
     pub(crate) slots_per_epoch: Option<u64>,
     /// Fork schedule of the embedded chain, for example fulu@0,gloas@2,heze@3. Without an entry for epoch 0, the chain starts at the fork
-    /// before the first one named [default: heze@0]
+    /// before the first one named. With izar@6, the cluster first makes and registers post-quantum keys [default: heze@0]
     #[arg(long, value_name = "FORK@EPOCH,…", conflicts_with = "beacon_node", help_heading = "Chain")]
     pub(crate) fork: Option<LocalForks>,
     /// Slot duration in milliseconds [default: as fast as this machine can sustain, but at least 3000, or 2000 at Fulu; longer with killed

@@ -43,9 +43,12 @@ pub(crate) struct PqPlanFlags {
     /// How often the keys can sign
     #[arg(long, default_value = "core")]
     pub(crate) size: KeySize,
-    /// How long the keys last after Izar [default: 1095, or 730 for small keys]
+    /// How long the keys last, from today [default: 1095, or 730 for small keys]
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u16).range(1..=4_000))]
     pub(crate) lifetime_days: Option<u16>,
+    /// The same in epochs, for a test network
+    #[arg(long, value_name = "EPOCHS", conflicts_with = "lifetime_days", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) lifetime_epochs: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -56,6 +59,8 @@ pub(crate) enum KeySize {
     Core,
     /// The same, and payload votes
     PayloadVotes,
+    /// 32 signatures an epoch, for a chain with few validators
+    TestNetwork,
 }
 
 impl From<KeySize> for Size {
@@ -64,6 +69,7 @@ impl From<KeySize> for Size {
             KeySize::Small => Size::Small,
             KeySize::Core => Size::Core,
             KeySize::PayloadVotes => Size::PayloadVotes,
+            KeySize::TestNetwork => Size::TestNetwork,
         }
     }
 }

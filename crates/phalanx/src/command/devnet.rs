@@ -68,14 +68,18 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
     let program = std::env::current_exe().context("cannot find the phalanx executable to start the nodes")?;
     let mut options = Options::new(program);
     options.nodes = arguments.nodes.parse().context("--nodes must be a number")?;
-    options.validators = arguments.validators.unwrap_or(options.validators);
-    options.slots = arguments.slots.unwrap_or(options.slots);
     options.preset = match arguments.preset {
         PresetName::Minimal => Preset::Minimal,
         PresetName::Mainnet => Preset::Mainnet,
     };
     options.slots_per_epoch = arguments.slots_per_epoch;
     options.forks = arguments.fork.unwrap_or_default();
+    if let Some(izar) = options.izar() {
+        let slots_per_epoch = options.slots_per_epoch.unwrap_or(options.preset.slots_per_epoch());
+        (options.validators, options.slots) = (4, izar.0.saturating_add(3).saturating_mul(slots_per_epoch));
+    }
+    options.validators = arguments.validators.unwrap_or(options.validators);
+    options.slots = arguments.slots.unwrap_or(options.slots);
     options.foreign = arguments.foreign;
     options.relay_only = arguments.relay_only;
     options.relay = arguments.relay.map(|url| url.0);
@@ -124,9 +128,10 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
 /// Returns the voluntary exits to schedule in the devnet, as pairs of validator index and slot.
 ///
 /// If none are given, the default is to exit the highest-numbered validator halfway through the run. There is no default exit with an
-/// external beacon node, or with only one validator.
+/// external beacon node, with only one validator, or with Izar.
 fn exits(given: Vec<(u64, u64)>, options: &Options) -> Vec<(ValidatorIndex, Slot)> {
-    if given.is_empty() && options.beacon_node.is_none() && options.validators > 1 {
+    if given.is_empty() && options.beacon_node.is_none() && options.validators > 1 && options.izar().is_none()
+    {
         let last = options.validators.saturating_sub(1);
         let middle = options.slots.div_ceil(2);
         return vec![(ValidatorIndex(last), Slot(middle))];

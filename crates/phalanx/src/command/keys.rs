@@ -85,8 +85,12 @@ fn convert_pq_keys(
     new: Option<&Passphrase>,
 ) -> anyhow::Result<()> {
     let records = store::pq_keys::records(&place.node.data())?;
+    let is_approved = |directory: &custody::pq_keys::CeremonyDirectory| {
+        directory.progress().is_some() && records.iter().all(|(other, _)| other != directory)
+    };
     anyhow::ensure!(
-        records.iter().all(|(_, record)| record.outcome != threshold_xmss::Outcome::Unfinished),
+        records.iter().all(|(_, record)| record.outcome != threshold_xmss::Outcome::Unfinished)
+            && !store::pq_keys::directories(&place.node.data())?.iter().any(is_approved),
         crate::errors::Busy(
             Explanation::new("nothing was changed: this node is making post-quantum keys")
                 .help("Run this command again when `phalanx pq-keys` shows them as complete")

@@ -55,8 +55,12 @@ fn list(node: &NodeFiles, running: &RunningNode, is_json: bool) -> anyhow::Resul
     let on_chain =
         BTreeMap::from_iter(known.validators.iter().map(|validator| (validator.public_key, *validator)));
     let validator = |key: &eth::PublicKeyBytes| {
-        let unknown =
-            PqValidator { public_key: GroupKey(*key), index: None, registration: Registration::Unknown };
+        let unknown = PqValidator {
+            public_key: GroupKey(*key),
+            index: None,
+            registration: Registration::Unknown,
+            lasts_until_s: None,
+        };
         on_chain.get(&unknown.public_key).copied().unwrap_or(unknown)
     };
 
@@ -115,9 +119,11 @@ fn list(node: &NodeFiles, running: &RunningNode, is_json: bool) -> anyhow::Resul
     terminal::say(&lines.join("\n"))
 }
 
-fn line(PqValidator { public_key, index, registration }: PqValidator) -> String {
+fn line(PqValidator { public_key, index, registration, lasts_until_s }: PqValidator) -> String {
     let name = index.map_or_else(|| public_key.to_string(), |index| index.to_string());
-    format!("  validator {name}  {}", registration.text())
+    let end =
+        lasts_until_s.map(|time| format!(", signs until {}", cluster::utc_time(time))).unwrap_or_default();
+    format!("  validator {name}  {}{end}", registration.text())
 }
 
 fn comparison(code: Code) -> String {
@@ -132,7 +138,7 @@ fn confirm(node: &NodeFiles, code: Code) -> anyhow::Result<()> {
     node.lock()?;
     let records = store::pq_keys::records(&node.data())?;
 
-    match records.iter().find(|(_, record)| record.code() == Some(code)) {
+    match records.iter().find(|(_, record)| record.code() == Some(code) && !matches!(record.outcome, threshold_xmss::Outcome::Failed(_))) {
         Some((directory, _)) => {
             directory.confirm(code)?;
             terminal::say("Confirmed. The keys are made once every operator has confirmed. Follow the progress with `phalanx pq-keys`.")

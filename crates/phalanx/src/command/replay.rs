@@ -275,6 +275,11 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::Permit { duty, request } => {
             format!("{duty}: request slashing DB approval for {} validators", request.items.len())
         }
+        Output::Reveal { slot, key } => format!("request the VRF reveal of {key} for slot {slot}"),
+        Output::SignWithKeepers { duty, requests } => {
+            format!("{duty}: sign with the keepers for {} validators", requests.len())
+        }
+        Output::StoreWatched(_) => return None,
         Output::Verify { job, items } => format!("job {}: verify {} signatures", job.0, items.len()),
         Output::Combine { job, items } => {
             format!("job {}: combine signatures for {} validators", job.0, items.len())

@@ -22,6 +22,7 @@ mod observed_chain;
 mod options;
 mod overload;
 pub mod ports;
+mod pq_keys;
 mod programs;
 mod progress;
 pub mod readiness;
@@ -120,6 +121,7 @@ struct Run {
     /// For each slot in which the machine was overloaded, how long the nodes waited for a CPU and how late the devnet's main loop woke up.
     delays: BTreeMap<Slot, Delay>,
     replacement: Option<Replacement>,
+    pq_keys: Option<pq_keys::Preparation>,
     _relay: Option<Relay>,
     /// The cluster's files. Declared after `nodes`, so that they are removed only after the nodes have stopped.
     files: Files,
@@ -172,7 +174,13 @@ impl Run {
         let until_ns = spec.slot_start_ns(first).saturating_sub(clock.now_ns());
         let until = Duration::from_nanos(until_ns.max(0).unsigned_abs());
         progress(Progress::Ready { first, until, dashboard: nodes.monitor(0) });
+        let pq_keys = options.izar().map(|_| {
+            progress(Progress::MakingPqKeys);
+            pq_keys::Preparation::begin(options, &files, &nodes, &chain.url(), &spec)
+        });
+
         Ok(Run {
+            pq_keys,
             spec,
             clock,
             first,
@@ -284,6 +292,7 @@ impl Run {
             self.running.insert(slot, running.collect());
             self.replace(options, slot, Slot(number), progress).await?;
             self.exit(options, Slot(number), progress).await;
+            self.follow_pq_keys(slot, progress).await?;
             let end_ns = self.spec.slot_start_ns(Slot(slot.0 + 1));
             // The nodes are idle then. At the end of the slot this work would delay the next block and its votes.
             self.clock.until(end_ns - self.spec.slot_duration_ns() / 6).await;
@@ -397,6 +406,21 @@ impl Run {
                 self.replacement = Some(next);
             }
             waiting => self.replacement = waiting,
+        }
+        Ok(())
+    }
+
+    async fn follow_pq_keys(&mut self, slot: Slot, progress: &mut impl FnMut(Progress)) -> Result<(), Error> {
+        let Some(preparation) = &mut self.pq_keys else { return Ok(()) };
+
+        if let Some(outcome) = preparation.outcome().await {
+            self.pq_keys = None;
+            return outcome.map(|()| progress(Progress::RegisteredPqKeys));
+        }
+        if !self.spec.has_bls(slot) {
+            let why = "Izar has begun before the post-quantum keys were registered. Making them needs every node: schedule the fork later, \
+                       or use fewer validators";
+            return Err(Error::NotReady(why.to_owned()));
         }
         Ok(())
     }

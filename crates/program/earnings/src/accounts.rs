@@ -246,9 +246,24 @@ impl Clerk<'_> {
         let duties: BTreeMap<ShortKey, (Slot, &SeenDuty)> = duties
             .flat_map(|(duty, seen)| seen.ended.iter().map(move |key| (*key, (duty.slot, &**seen))))
             .collect();
-        let rates = payments.attestations.as_ref().map(|rewards| Rates::of(rewards, validators));
+        // From Izar on, a validator outside the core attests rarely, and is paid many times the listed amount when it does.
+        let may_rest = !spec.fork_at(epoch).has_bls();
+        let unlisted = AttestationRewards::default();
+        let rates = payments
+            .attestations
+            .as_ref()
+            .map(|rewards| Rates::of(if may_rest { &unlisted } else { rewards }, validators));
         for index in payments.attesters(validators) {
             let paid = payments.attestations.as_ref().and_then(|rewards| rewards.paid.get(&index));
+            let has_duty = || duties.contains_key(&ShortKey::of(&GroupKey(validators[&index].pubkey)));
+            if may_rest
+                && rates.is_some()
+                && !has_duty()
+                && paid.is_none_or(|paid| *paid == AttestationReward::default())
+            {
+                continue;
+            }
+
             let (Some(paid), Some(rates)) = (paid, &rates) else {
                 self.accounts.is_complete = false;
                 continue;

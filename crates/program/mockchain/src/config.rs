@@ -65,14 +65,14 @@ impl ChainConfig {
         }
     }
 
-    /// Starts the chain at Fulu, and schedules each later fork one day after the previous one.
+    /// Starts the chain at Fulu, and schedules each later fork with BLS keys one day after the previous one.
     /// [`Chain::hasten_next_fork`](crate::Chain::hasten_next_fork) brings them forward.
     #[must_use]
     pub fn with_forks_ahead(mut self) -> ChainConfig {
         const DAY_MS: u64 = 24 * 60 * 60 * 1000;
         let day = DAY_MS.div_ceil(self.slot_ms.saturating_mul(self.spec().slots_per_epoch).max(1));
 
-        let later = Fork::ALL.into_iter().filter(|fork| *fork > Fork::Fulu).zip(1..);
+        let later = Fork::ALL.into_iter().filter(|fork| *fork > Fork::Fulu && fork.has_bls()).zip(1..);
         self.scenario.forks =
             later.fold(LocalForks::FULU, |forks, (fork, days)| forks.with(fork, Epoch(days * day)));
         self
@@ -94,8 +94,7 @@ impl ChainConfig {
                 false => ChainConfig::genesis_fork_version(self.preset),
             },
         };
-        let mut spec =
-            self.scenario.forks.apply(Spec::local(self.preset, genesis, self.slot_ms, Fork::LATEST));
+        let mut spec = self.scenario.forks.apply(Spec::local(self.preset, genesis, self.slot_ms, Fork::Heze));
         if self.scenario.is_rehearsal {
             (spec.config_name, spec.shard_committee_period) =
                 (REHEARSAL.name.into_owned(), REHEARSAL_WAIT_EPOCHS);

@@ -7,6 +7,7 @@ mod payload;
 mod transfer;
 
 use eth::containers::gloas::SignedExecutionPayloadBid;
+use eth::izar::{VrfProof, XmssSignature};
 use eth::{
     Address, AttestationData, BeaconBlockHeader, CommitteeIndex, DecodeError, Domain, Fork, Graffiti, Hash32,
     PayloadAttestationData, Preset, Proposal, Root, SignatureBytes, SignedProposal, SignedVoluntaryExit,
@@ -46,6 +47,15 @@ pub(crate) struct Plan {
     /// The signing domain for the builder's bid, computed for the block's epoch. Used from Gloas on.
     pub(crate) builder_domain: Domain,
     pub(crate) blobs: usize,
+    pub(crate) xmss: Option<XmssParts>,
+}
+
+/// What a block has from Izar on, in place of its BLS reveal and aggregate signatures.
+#[derive(Clone, Debug)]
+pub(crate) struct XmssParts {
+    pub(crate) reveal: VrfProof,
+    /// For each aggregate, ordered by validator index.
+    pub(crate) signatures: Vec<Vec<XmssSignature>>,
 }
 
 /// The aggregated attestations with the same data, of one or more committees of a slot.
@@ -94,6 +104,7 @@ pub(crate) struct Content {
     pub(crate) exits: Vec<SignedVoluntaryExit>,
     pub(crate) sync: SyncSignature,
     pub(crate) payload: PayloadContent,
+    pub(crate) xmss: Option<XmssParts>,
 }
 
 /// The payload-related part of a block: the full payload before Gloas, and a bid since Gloas.
@@ -190,6 +201,18 @@ pub(crate) fn content(proposal: &Proposal) -> Result<Content, DecodeError> {
         (Preset::Minimal, false) => minimal::fulu::content(proposal.to_ssz()),
         (Preset::Mainnet, true) => mainnet::gloas::content(proposal.fork(), proposal.to_ssz()),
         (Preset::Minimal, true) => minimal::gloas::content(proposal.fork(), proposal.to_ssz()),
+    }
+}
+
+/// Decodes a signed block of Izar or later.
+pub(crate) fn xmss_block(
+    preset: Preset,
+    is_ssz: bool,
+    bytes: &[u8],
+) -> Result<(Proposal, XmssSignature), DecodeError> {
+    match preset {
+        Preset::Mainnet => mainnet::izar::signed_block(is_ssz, bytes),
+        Preset::Minimal => minimal::izar::signed_block(is_ssz, bytes),
     }
 }
 

@@ -14,6 +14,8 @@
 //! committee, proposers, parent blocks, checkpoints, justification, exits and slashing rules. Instead of a full beacon state, the chain
 //! keeps only the head's validators and balances. A block's "state root" is a hash over the preceding blocks.
 //!
+//! From Izar on, it verifies leanXMSS signatures with the Ethereum Foundation's library, and counts a leaf that signs twice as slashable.
+//!
 //! A [`Scenario`] adds a builder, blobs, a reorg, or a network that includes only aggregated attestations. For the local test cluster of
 //! `phalanx rehearsal` ([`ChainConfig::rehearsal`]), the chain also accepts deposits, withdrawal requests and consolidation requests.
 //!
@@ -212,7 +214,7 @@ impl Chain {
     }
 
     /// Moves the next fork to the earliest epoch that running nodes can prepare for, and returns it. Never postpones a fork. Returns `None`
-    /// if no fork is ahead.
+    /// if no fork is ahead. Izar is ahead once a validator has registered a post-quantum key.
     ///
     /// The nodes get six slots to detect the new schedule. They then get one whole epoch to publish their proposer preferences.
     ///
@@ -243,7 +245,7 @@ impl Chain {
     /// Returns the members of the sync committee that signs in `slot`, in committee order. As on a real chain, the last slot of a period is
     /// signed by the next period's committee.
     pub fn sync_committee(&self, slot: Slot) -> Vec<ValidatorIndex> {
-        self.shared.state().schedule().sync_committee_signing(slot).positions().to_vec()
+        self.shared.state().sync_committee_due(slot).positions().to_vec()
     }
 
     /// Whether a validator has attester and proposer duties in an epoch. After its exit it may still be in the sync
@@ -300,7 +302,9 @@ impl Drop for Chain {
 
 impl Shared {
     pub(crate) fn state(&self) -> MutexGuard<'_, ChainState> {
-        self.state.lock().expect("nothing panics while it holds the state")
+        let mut state = self.state.lock().expect("nothing panics while it holds the state");
+        state.cross_izar_if_due(self.now_ns());
+        state
     }
 
     pub(crate) fn now_ns(&self) -> i64 {

@@ -2,10 +2,11 @@
 //! growing and finalizing even without a cluster.
 //!
 //! They propose, attest and sign sync committee messages, but do not aggregate or attest to payloads. Their messages are validated like any
-//! others.
+//! others, but from Izar on they need no signature.
 
 use std::sync::Arc;
 
+use eth::izar::XmssSignature;
 use eth::{
     Container, DomainType, Root, SignatureBytes, SingleAttestation, Slot, Spec, SyncCommitteeMessage,
     ValidatorIndex, epoch_root, signing_root,
@@ -14,7 +15,7 @@ use eth::{
 use crate::beacon_node::BeaconNode;
 use crate::constants::OTHERS;
 use crate::keys::interop_key;
-use crate::state::{BlobSource, BlockRequest, ReceivedPayload};
+use crate::state::{BlobSource, BlockRequest, RandaoReveal, ReceivedPayload, ValidatorMessage, XmssSigned};
 use crate::{Shared, validation};
 
 /// In every slot, performs the duties of the built-in validators, which stand in for the rest of the network. A slot that passes while the
@@ -45,7 +46,17 @@ async fn propose(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
     if proposer.0 >= OTHERS {
         return;
     }
-    let randao_reveal = sign(spec, proposer, DomainType::Randao, slot, epoch_root(spec.epoch_of(slot)));
+    let xmss = (!spec.has_bls(slot)).then(XmssSignature::default);
+    let randao_reveal = match xmss {
+        None => RandaoReveal::Signature(sign(
+            spec,
+            proposer,
+            DomainType::Randao,
+            slot,
+            epoch_root(spec.epoch_of(slot)),
+        )),
+        Some(_) => RandaoReveal::VrfProof(Default::default()),
+    };
     let (node, graffiti) = (BeaconNode::default(), Default::default());
     let request = BlockRequest {
         node,
@@ -61,15 +72,19 @@ async fn propose(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
     if is_over(shared, spec, slot) {
         return;
     }
-    if validation::block(shared, proposal.sign(signature)).await.is_err() {
+    if validation::block(shared, proposal.sign(signature), xmss).await.is_err() {
         return;
     }
     // From Gloas on, the payload follows its block.
     let Some(message) = shared.state().produced_payload(node.number, slot, &root) else { return };
     let signature = sign(spec, proposer, DomainType::BeaconBuilder, slot, message.root());
     let signed = message.sign(signature);
-    validation::messages(shared, vec![ReceivedPayload::new(signed, BlobSource::BeaconNode(node.number))])
-        .await;
+    submit(
+        shared,
+        spec.has_bls(slot),
+        vec![ReceivedPayload::new(signed, BlobSource::BeaconNode(node.number))],
+    )
+    .await;
 }
 
 async fn vote(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
@@ -88,7 +103,7 @@ async fn vote(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
         let signature = sign(spec, attester_index, DomainType::BeaconAttester, slot, data.root());
         Some(SingleAttestation { committee_index, attester_index, data, signature })
     };
-    validation::messages(shared, others.clone().filter_map(attestation).collect::<Vec<_>>()).await;
+    submit(shared, spec.has_bls(slot), others.clone().filter_map(attestation).collect::<Vec<_>>()).await;
     let message = |validator_index| {
         let beacon_block_root = data.beacon_block_root;
         let signature = sign(spec, validator_index, DomainType::SyncCommittee, slot, beacon_block_root);
@@ -98,6 +113,16 @@ async fn vote(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
         others.filter(|one| sync_committee.positions().contains(one)).map(message).collect();
     if !is_over(shared, spec, slot) {
         validation::messages(shared, messages).await;
+    }
+}
+
+async fn submit<M: ValidatorMessage>(shared: &Arc<Shared>, has_bls: bool, messages: Vec<M>) {
+    if has_bls {
+        validation::messages(shared, messages).await;
+    } else {
+        let unsigned =
+            messages.into_iter().map(|message| XmssSigned { message, signature: XmssSignature::default() });
+        validation::messages(shared, unsigned.collect()).await;
     }
 }
 

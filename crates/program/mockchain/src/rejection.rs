@@ -92,6 +92,10 @@ pub enum Rejection {
         what: String,
     },
     /// The message is for a slot that has not begun.
+    #[error("BLS keys are void since Izar")]
+    BlsEnded,
+    #[error("the duties from Izar on are not known before that fork")]
+    DutiesAwaitIzar,
     #[error("slot {0} has not begun")]
     TooEarly(Slot),
     /// The message or request arrived too long after its slot. The limit depends on its type. For example, an attestation must be from the

@@ -68,7 +68,7 @@ impl Default for Scenario {
             one_subcommittee_from: None,
             hides_sync_duties: false,
             slots_per_epoch: None,
-            forks: LocalForks::LATEST,
+            forks: LocalForks::HEZE,
             is_rehearsal: false,
             is_cluster_tiny: false,
         }
@@ -76,6 +76,11 @@ impl Default for Scenario {
 }
 
 impl Scenario {
+    /// Whether the chain takes wallet transactions, and answers as an execution client.
+    pub(crate) fn has_wallet(&self) -> bool {
+        self.is_rehearsal || !self.forks.last().0.has_bls()
+    }
+
     /// Returns this chain's `MIN_VALIDATOR_WITHDRAWABILITY_DELAY`, in epochs.
     pub(crate) fn withdrawability_delay(&self) -> u64 {
         if self.is_rehearsal { REHEARSAL_WAIT_EPOCHS } else { WITHDRAWABILITY_DELAY_EPOCHS }

@@ -16,7 +16,7 @@ pub(crate) use sync_committee::SyncCommittee;
 /// The number of entries in each of two caches: attestation committees (one entry per epoch) and sync committees (one entry per period).
 const CACHED: usize = 8;
 
-/// Assigns the chain's duties to validators. Every active validator attests once per epoch, and each epoch has its own shuffling.
+/// Assigns the chain's duties to validators. Every active validator attests once per epoch, unless it rests, and each epoch has its own shuffling.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     seed: [u8; 32],
@@ -39,6 +39,8 @@ pub(crate) struct Schedule {
     drawn: Option<u64>,
     /// Explicitly assigned proposers, which override the random draw.
     given_blocks: BTreeMap<Slot, ValidatorIndex>,
+    /// The epoch of the Izar fork, once that has begun.
+    izar: Option<Epoch>,
     cache: Mutex<Cache>,
 }
 
@@ -66,6 +68,7 @@ impl Schedule {
             deposited_favoured_from: None,
             drawn: None,
             given_blocks: BTreeMap::new(),
+            izar: None,
             cache: Mutex::default(),
         }
     }
@@ -149,7 +152,31 @@ impl Schedule {
     /// The sync committee that signs in a slot. The next slot's block includes the signatures, so in the last slot of a
     /// period it is the next committee.
     pub(crate) fn sync_committee_signing(&self, slot: Slot) -> Arc<SyncCommittee> {
+        if self.izar.is_some_and(|izar| izar <= self.spec.epoch_of(slot)) {
+            return Arc::default();
+        }
         self.sync_committee(self.spec.epoch_of(Slot(slot.0.saturating_add(1))))
+    }
+
+    pub(crate) fn izar(&self) -> Option<Epoch> {
+        self.izar
+    }
+
+    pub(crate) fn begin_izar(&mut self, fork: Epoch) {
+        self.izar = Some(fork);
+        self.reshuffle(fork);
+    }
+
+    /// From Izar on, every fourth validator is outside the core, and attests only in every second epoch.
+    pub(crate) fn rests(&self, validator: ValidatorIndex, epoch: Epoch) -> bool {
+        self.izar.is_some_and(|izar| izar <= epoch)
+            && validator.0 % 4 == 3
+            && (epoch.0 + validator.0 / 4) % 2 == 1
+    }
+
+    /// Returns the exit epoch that the validator has had.
+    pub(crate) fn cancel_exit(&mut self, validator: ValidatorIndex) -> Option<Epoch> {
+        self.exits.remove(&validator)
     }
 
     /// Whether a validator has duties in an epoch. False for an unknown validator.
@@ -225,6 +252,7 @@ impl Schedule {
     /// Computes an epoch's committees with a Fisher-Yates shuffle.
     fn shuffle(&self, epoch: Epoch) -> Committees {
         let mut order = self.active(epoch).into_list();
+        order.retain(|validator| !self.rests(*validator, epoch));
         let mut words = self.words(b"attesters", epoch.0, self.reshuffles_until(epoch));
         for position in (1..order.len()).rev() {
             let other = words.next().unwrap_or(0) % (position as u64 + 1);

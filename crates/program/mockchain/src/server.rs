@@ -77,7 +77,7 @@ pub(super) async fn serve(listener: TcpListener, shared: Arc<Shared>, endpoint: 
 }
 
 fn router(served: Served) -> Router {
-    let own = if served.state().scenario().is_rehearsal { rehearsal_routes() } else { Router::new() };
+    let own = if served.state().scenario().has_wallet() { rehearsal_routes() } else { Router::new() };
     own.merge(node_routes())
         .merge(state_routes())
         .merge(block_routes())

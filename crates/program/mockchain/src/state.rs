@@ -9,6 +9,7 @@ mod execution;
 mod exits;
 mod hastened_fork;
 mod head;
+mod izar;
 mod message;
 mod other_forks;
 mod outcome;
@@ -24,6 +25,7 @@ mod slashings;
 mod stakes;
 mod sync;
 mod verdict;
+mod xmss;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -38,9 +40,10 @@ pub(crate) use aggregates::ReceivedAggregate;
 pub(crate) use blocks::Arrival;
 pub(crate) use message::{Claim, ValidatorMessage};
 pub(crate) use payloads::{BlobSource, ReceivedPayload};
-pub(crate) use production::BlockRequest;
+pub(crate) use production::{BlockRequest, RandaoReveal};
 pub(crate) use rewards::{Participation, proposer_rewards};
 pub(crate) use sync::Contribution;
+pub(crate) use xmss::XmssSigned;
 
 use self::exits::Exit;
 use self::requests::Requests;
@@ -96,6 +99,7 @@ pub(crate) struct ChainState {
     bodies: VecDeque<SignedProposal>,
     /// The latest payloads that arrived separately from their blocks (Gloas).
     payloads: VecDeque<SignedPayloadEnvelope>,
+    xmss: xmss::Signatures,
 }
 
 impl ChainState {
@@ -146,6 +150,7 @@ impl ChainState {
             built: BTreeMap::new(),
             bodies: VecDeque::new(),
             payloads: VecDeque::new(),
+            xmss: xmss::Signatures::default(),
         })
     }
 

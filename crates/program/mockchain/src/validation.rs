@@ -4,6 +4,7 @@ mod signatures;
 
 use std::sync::Arc;
 
+use eth::izar::XmssSignature;
 use eth::{DepositData, Fork, Proposal, SignedProposal};
 
 use self::signatures::verify;
@@ -58,8 +59,13 @@ pub(crate) async fn deposits(shared: &Arc<Shared>, deposits: Vec<DepositData>) -
     shared.state().deposit(shared.now_ns(), &deposits)
 }
 
-pub(crate) async fn block(shared: &Arc<Shared>, signed: SignedProposal) -> Result<Seen, Rejection> {
-    let result = validate_block(shared, &signed, false).await;
+/// From Izar on, `xmss` is the proposer's signature, and that in `signed` is a placeholder.
+pub(crate) async fn block(
+    shared: &Arc<Shared>,
+    signed: SignedProposal,
+    xmss: Option<XmssSignature>,
+) -> Result<Seen, Rejection> {
+    let result = validate_block(shared, &signed, xmss.as_ref(), false).await;
     note_block(shared, &signed, &result);
     result
 }
@@ -68,7 +74,7 @@ pub(crate) async fn block(shared: &Arc<Shared>, signed: SignedProposal) -> Resul
 pub(crate) async fn blinded_block(shared: &Arc<Shared>, signed: SignedProposal) -> Result<Seen, Rejection> {
     let full = shared.state().unblind(&signed);
     let result = match full {
-        Ok(full) => validate_block(shared, &full, true).await,
+        Ok(full) => validate_block(shared, &full, None, true).await,
         Err(rejection) => Err(rejection),
     };
     note_block(shared, &signed, &result);
@@ -82,7 +88,7 @@ pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Resu
     }
     let requested_ns = shared.now_ns();
     let (proposer, claim) = shared.state().randao_claim(requested_ns, &request)?;
-    if verify(shared, vec![Some(claim)]).await.iter().any(Option::is_none) {
+    if verify(shared, claim.into_iter().map(Some).collect()).await.iter().any(Option::is_none) {
         let rejection = Rejection::WrongRandao(proposer);
         shared
             .state()
@@ -115,6 +121,7 @@ pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Resu
 async fn validate_block(
     shared: &Arc<Shared>,
     signed: &SignedProposal,
+    xmss: Option<&XmssSignature>,
     blinded: bool,
 ) -> Result<Seen, Rejection> {
     let at_ns = shared.now_ns();
@@ -128,10 +135,15 @@ async fn validate_block(
     let content = contents::content(signed.proposal()).map_err(encoding)?;
     let body = contents::without_blobs(signed).map_err(encoding)?;
     let claims = shared.state().block_claims(signed, &content)?;
-    let checks = claims.checks(&verify(shared, claims.list()).await);
+    let xmss = content.xmss.as_ref().zip(xmss);
+    let verified = verify(shared, if xmss.is_some() { Vec::new() } else { claims.list() }).await;
     let arrival = Arrival { at_ns, verified_ns: shared.now_ns(), signed, content: &content, blinded };
     let (seen, events) = {
         let mut state = shared.state();
+        let checks = match xmss {
+            Some(xmss) => state.xmss_checks(&arrival, &claims, xmss)?,
+            None => claims.checks(&verified),
+        };
         let taken = state.propose(&arrival, &checks)?;
         if taken.0 == Seen::New {
             state.keep_body(body);

@@ -463,6 +463,10 @@ fn api_error(reason: Reason) -> ApiError {
         | Reason::TooEarly
         | Reason::Expired
         | Reason::UnknownFork
+        | Reason::BlsEnded
+        | Reason::NoFreeLeaf
+        | Reason::PqKeyUnavailable
+        | Reason::AwaitsDuty
         | Reason::WrongSignature
         | Reason::NotTheDecidedValue
         | Reason::NotAnAggregator

@@ -18,6 +18,7 @@ mod liveness;
 mod open_epochs;
 pub(crate) mod pace;
 mod parts;
+mod pq_keys;
 pub(crate) mod progress;
 mod publish;
 mod refusals;
@@ -110,6 +111,9 @@ pub(crate) struct ChainState {
     endpoints: Mutex<endpoints::Findings>,
     fetches: Mutex<fetch_log::FetchLog>,
     fees: fees::Fees,
+    pq_keys: pq_keys::PqKeys,
+    /// Set once the node has started. It supplies the RANDAO reveals from Izar on.
+    pub(crate) keeper: OnceLock<crate::keeper::link::Link>,
     passing_gaps: refusals::PassingGaps,
     /// Whether the latest block request with builders hung.
     did_bids_hang: std::sync::atomic::AtomicBool,

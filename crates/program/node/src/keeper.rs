@@ -17,6 +17,7 @@ pub(crate) mod child;
 #[cfg(target_os = "linux")]
 mod file_changes;
 mod files;
+mod first_start;
 pub(crate) mod keystores;
 pub(crate) mod link;
 pub(crate) mod openness;
@@ -47,6 +48,7 @@ use tokio::sync::watch;
 use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::first_start::{begins_after_charon, read_files};
 use self::keystores::Keystores;
 use self::link::Link;
 use self::request::{Decryption, Ended, PreloadedFiles, Request, Response};
@@ -211,11 +213,9 @@ impl Keeper {
                 }
                 Ok(Response::RemovedValidators(self.removed.lock().list(data, &*self.lock()?)?))
             }),
-            Request::PqKeys(call) => {
-                // Only the process that holds the ledger may write these files.
-                self.opened()?;
-                Ok(Response::PqKeys(self.pq_keys.call(&self.config, self.member()?.position, call).await))
-            }
+            Request::PqKeys(call) => Ok(Response::PqKeys(self.pq_keys.call(&self.config, call).await)),
+            Request::OwnPqKeys => Ok(Response::OwnPqKeys(self.pq_keys.own_keys(&self.config).await)),
+            Request::PqSign(call) => Ok(Response::PqSign(self.pq_keys.sign(&self.config, call).await)),
             Request::Leave => done(block_in_place(|| {
                 let lock = self.lock()?;
                 let member = self.member()?;
@@ -311,7 +311,7 @@ impl Keeper {
     /// can then move the file immediately.
     pub(crate) async fn close(&self) {
         drop(self.control_server.lock().take());
-        self.pq_keys.close();
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.pq_keys.close()).await;
         if let Some((custody, _)) = self.opened.get() {
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, custody.close()).await;
         }
@@ -411,6 +411,13 @@ impl Keeper {
                 );
             });
         *self.control_server.lock() = server.ok();
+        let (me, operators) = (member.position, lock.definition.operators.len());
+        self.pq_keys.open(pq_keys::Opened {
+            custody: custody.clone(),
+            spec: Arc::clone(&spec),
+            me,
+            operators,
+        });
         if let Some(keystores) = keystores {
             keystores.hand_to(&custody, spec);
             self.decrypt_in_background(keystores);
@@ -552,34 +559,6 @@ impl Keeper {
             Err(refused("the cluster lock was replaced while the node was running"))
         }
     }
-}
-
-/// Checks that the node has a slashing protection database, or a signing history from which to create one. Then reads the keystores, or
-/// returns `None` if no keystore directory is configured.
-///
-/// Charon keeps no signing history. So on the first start after a migration from Charon (`begins_after_charon`), this function writes an
-/// empty history and a marker of the migration. If `is_trial` is set, that start is only a dry run, and skips both the write and the check.
-pub(crate) fn read_files(
-    config: &Config,
-    shares: &[(GroupKey, ShareKey)],
-    is_trial: bool,
-) -> Result<Option<Keystores>, Error> {
-    if !begins_after_charon(config)? {
-        ledger_setup::require(&config.data)?;
-    } else if !is_trial {
-        // A trial run must not write the marker, and `require` would fail without it. So a trial run skips both calls.
-        ledger_setup::declare_after_charon(&config.data)?;
-        ledger_setup::require(&config.data)?;
-    }
-    let passphrase = config.validator_keys_passphrase.as_ref();
-    let read = |directory| Keystores::read(directory, passphrase, shares, config.data.path(names::KEY_CACHE));
-    config.validator_keys_dir.as_deref().map(read).transpose()
-}
-
-/// Whether this is Phalanx's first start in the directory of a Charon node. That is the case if `config.is_after_charon` says that Charon
-/// ran there, and the directory has no trace of an earlier Phalanx run.
-pub(crate) fn begins_after_charon(config: &Config) -> Result<bool, Error> {
-    Ok(config.is_after_charon && ledger_setup::trace_of_phalanx(&config.data)?.is_none())
 }
 
 fn own_public_shares(lock: &Lock, key: &NodeKey) -> Result<Vec<(GroupKey, ShareKey)>, Error> {

@@ -46,6 +46,7 @@ mod keeper;
 mod keymanager;
 mod memory;
 mod peer_reports;
+mod pq_signing;
 pub mod process;
 pub mod relay;
 mod restart;

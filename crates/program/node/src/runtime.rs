@@ -78,6 +78,7 @@ pub(crate) struct Components {
     pub(crate) restart: RestartRequest,
     /// The built-in validator client, if the node signs with its own keystores or remote signers.
     pub(crate) own_signing: Option<OwnSigning>,
+    pub(crate) pq_signer: crate::pq_signing::PqSigner,
     /// The validators whose fee settings at startup differ from those in the cluster lock, each with its current configuration.
     pub(crate) changed_fees: BTreeMap<cluster::GroupKey, duty::ValidatorConfig>,
     /// The queues that pass the peers' builder registrations to the fee recipient task.
@@ -184,6 +185,12 @@ impl Runtime {
         if !changed_fees.is_empty() {
             self.step(Input::FeeRecipients(changed_fees));
         }
+        // The engine has them already, but a replay needs them too.
+        let joining = self.parts.chain.joining();
+        if !joining.is_empty() {
+            self.step(Input::Joined(joining));
+        }
+
         let mut builders = self.parts.chain.config.builders.list.subscribe();
         if builders.borrow().is_agreed() {
             builders.mark_changed();

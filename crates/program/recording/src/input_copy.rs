@@ -12,7 +12,7 @@ use slashing::Watermark;
 use wire::charon::{Codec, can_encode, encode_consensus};
 use wire::phalanx::{encode_message, encode_vote};
 
-use super::line::duty_name;
+use super::duty_name::duty_name;
 use super::schema::{Bytes, Line};
 use super::signature_mark::{MARK, mark, mark_own};
 use super::whole_block;
@@ -64,6 +64,7 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
         Input::Liveness { liveness: Some(liveness), .. } => {
             (liveness.live.len() + liveness.inactive.len()) * size_of::<GroupKey>()
         }
+        Input::Keeper(reports) => items(reports.len()),
         Input::BlocksSearched(Some(result)) => items(result.attestations.len()),
         Input::Balances(balances) => balances.len() * size_of::<(GroupKey, u64)>(),
         Input::Resolved(duties) => duties.validators.len() * ITEM_BYTES / 2,

@@ -20,7 +20,9 @@
     reason = "an I/O crate uses the clock and threads"
 )]
 
+mod duty_name;
 mod input_copy;
+mod keeper;
 mod line;
 mod lines;
 mod quota;

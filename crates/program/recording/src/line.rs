@@ -22,18 +22,11 @@ use wire::phalanx::{
     decode_watermark_query, decode_watermark_reply, encode_watermark_query, encode_watermark_reply,
 };
 
-use super::schema::{Bytes, Duties, DutyName, Granted, Line, Mark, SubmissionLine};
+use super::duty_name::{duty, duty_name};
+use super::keeper::Report;
+use super::schema::{Bytes, Duties, Granted, Line, Mark, SubmissionLine};
 use super::signature_mark::marked;
 use super::whole_block;
-
-pub(super) fn duty_name(duty: Duty) -> DutyName {
-    (duty.slot, duty.kind.number())
-}
-
-fn duty((slot, number): DutyName) -> Result<Duty, String> {
-    let kind = DutyKind::from_number(number.into()).ok_or_else(|| format!("unknown duty type {number}"))?;
-    Ok(Duty::new(slot, kind))
-}
 
 impl Line {
     /// Tags this line of the duty trace with the beacon node that supplied its data. Lines for the first beacon node are left untagged.
@@ -75,6 +68,12 @@ impl Line {
             Input::SharesConfirmed(are_confirmed) => Line::SharesConfirmed(*are_confirmed),
             Input::DoubtedPeers(peers) => Line::DoubtedPeers(peers.iter().map(|peer| peer.0).collect()),
             Input::Leave => Line::Leave,
+            Input::Joined(joined) => {
+                Line::Joined(joined.iter().map(|(key, one)| (key.0, one.fee_recipient)).collect())
+            }
+            &Input::Revealed { slot, key, root } => Line::Revealed(slot, key, root),
+            Input::Prefer(preferences) => Line::Prefer(*preferences),
+            Input::Keeper(reports) => Line::Keeper(reports.iter().map(Report::of).collect()),
             Input::Builders(builders) => Line::Builders(builders.clone()),
             Input::GathersProofs(gathers_proofs) => Line::GathersProofs(*gathers_proofs),
             Input::TakesBuilders(takes_builders) => Line::TakesBuilders(*takes_builders),
@@ -201,6 +200,14 @@ impl Line {
             Line::WallTime(ahead_ns) => Input::WallTime { ahead_ns },
             Line::Tick => Input::Tick,
             Line::Leave => Input::Leave,
+            Line::Joined(joined) => Input::Joined(
+                joined.into_iter().map(|(key, to)| (GroupKey(key), ValidatorConfig::paying(to))).collect(),
+            ),
+            Line::Revealed(slot, key, root) => Input::Revealed { slot, key, root },
+            Line::Prefer(preferences) => Input::Prefer(preferences),
+            Line::Keeper(reports) => {
+                Input::Keeper(reports.into_iter().map(Report::restore).collect::<Result<_, _>>()?)
+            }
             Line::SharesContradicted(are_contradicted) => Input::SharesContradicted(are_contradicted),
             Line::SharesConfirmed(are_confirmed) => Input::SharesConfirmed(are_confirmed),
             Line::DoubtedPeers(peers) => Input::DoubtedPeers(peers.into_iter().map(PeerIndex).collect()),

@@ -402,6 +402,10 @@ fn shown(input: &Input) -> String {
         Input::TakesBuilders(true) => "builder blocks enabled to match peers".to_owned(),
         Input::TakesBuilders(false) => "builder blocks disabled to match peers".to_owned(),
         Input::Builders(list) => format!("the cluster lists {} builders", list.builders.len()),
+        Input::Joined(joined) => format!("{} validators join at Izar", joined.len()),
+        Input::Revealed { slot, .. } => format!("the keeper supplied the RANDAO reveal of slot {slot}"),
+        Input::Prefer(preferences) => format!("preferences are due for slot {}", preferences.proposal_slot),
+        Input::Keeper(reports) => format!("the keeper reported {} votes or signatures", reports.len()),
         Input::FeeRecipients(changed) => {
             format!("fee recipients changed for {} validators", changed.len())
         }
@@ -492,6 +496,7 @@ fn shown(input: &Input) -> String {
 /// Formats a message between two cluster nodes as a single line. `route` names its sender or recipient, such as "from peer 2".
 pub fn shown_message(message: &PeerMessage, route: &str) -> String {
     let what = match message {
+        PeerMessage::Keeper { duty, .. } => format!("keeper's messages {route} for {duty}"),
         PeerMessage::Status(PeerStatus { votes_from, failed, needs_full_blocks, .. }) => {
             let votes = votes_from.map_or("not voting".to_owned(), |slot| format!("voting from slot {slot}"));
             let failed: String = failed.iter().map(|duty| format!("; has no value for {duty}")).collect();

@@ -19,6 +19,8 @@ use eth::{
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use super::duty_name::DutyName;
+use super::keeper::Report;
 use super::sightings::{Included, Searched};
 
 /// The first line of a recording, which describes the engine whose inputs follow.
@@ -60,6 +62,8 @@ pub(super) struct Header {
     /// The last epoch in which the node had attested when this recording file began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last_attested: Option<Epoch>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) watched: Option<Epoch>,
     /// The newest consensus protocol that the node supports: Charon's, or Phalanx's own (`Fast`). Recordings from releases that had only
     /// Charon's lack this field and `needs_full_blocks`.
     #[serde(default = "charon", skip_serializing_if = "is_charon", with = "ProtocolNames")]
@@ -97,6 +101,7 @@ impl Header {
             has_ceremony_keys: self.has_ceremony_keys,
             checks_gaps: self.checks_gaps,
             last_attested: self.last_attested,
+            watched: self.watched,
             peer_memory: None,
         }
     }
@@ -187,9 +192,6 @@ fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Bytes(#[serde(with = "const_hex")] pub(crate) Vec<u8>);
 
-/// The recorded form of a duty: its slot, and the numeric code of its kind.
-pub(super) type DutyName = (Slot, u8);
-
 /// A validator's public key, its fee recipient, and its previous fee recipients. Each previous recipient comes with the last epoch in which
 /// a block may still pay it.
 pub(super) type Recipients = (PublicKeyBytes, Address, Vec<(Address, Epoch)>);
@@ -201,6 +203,10 @@ pub(crate) enum Line {
     Tick,
     Leave,
     FeeRecipients(Vec<Recipients>),
+    Joined(Vec<(PublicKeyBytes, eth::Address)>),
+    Revealed(Slot, GroupKey, Root),
+    Prefer(eth::ProposerPreferences),
+    Keeper(Vec<Report>),
     Builders(cluster::builders::BuilderList),
     Brake {
         slashed: BTreeSet<ValidatorIndex>,

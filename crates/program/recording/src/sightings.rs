@@ -10,6 +10,8 @@ pub(crate) struct Searched {
     head: Root,
     head_slot: Slot,
     attestations: Vec<Included>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    first_duty: Option<Slot>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -20,17 +22,24 @@ pub(crate) struct Included {
 }
 
 impl From<SearchResult> for Searched {
-    fn from(SearchResult { since, head, head_slot, attestations }: SearchResult) -> Searched {
-        Searched { since, head, head_slot, attestations: attestations.into_iter().map(Into::into).collect() }
+    fn from(SearchResult { since, head, head_slot, attestations, first_duty }: SearchResult) -> Searched {
+        Searched {
+            since,
+            head,
+            head_slot,
+            first_duty,
+            attestations: attestations.into_iter().map(Into::into).collect(),
+        }
     }
 }
 
 impl From<Searched> for SearchResult {
-    fn from(Searched { since, head, head_slot, attestations }: Searched) -> SearchResult {
+    fn from(Searched { since, head, head_slot, attestations, first_duty }: Searched) -> SearchResult {
         SearchResult {
             since,
             head,
             head_slot,
+            first_duty,
             attestations: attestations.into_iter().map(Into::into).collect(),
         }
     }

@@ -13,6 +13,9 @@ const MOST_BLOB_BYTES: usize = 128 << 20;
 /// the remaining SSZ and the number of bytes that were cut off.
 pub(super) fn cut(block: &Proposal) -> (&[u8], usize) {
     let ssz = block.to_ssz();
+    if block.blinded() {
+        return (ssz, 0);
+    }
     // The SSZ begins with the offsets of the block, from Gloas on of the payload envelope, and of the proofs.
     let position = if block.fork() < Fork::Gloas { 1 } else { 2 };
     let proofs = ssz.as_chunks().0.get(position).map(|offset| u32::from_le_bytes(*offset) as usize);
@@ -27,7 +30,9 @@ pub(super) fn restore(blinded: &Proposal, mut ssz: Vec<u8>, blob_bytes: usize) -
         return Err(format!("it has a block with {blob_bytes} bytes of blobs"));
     }
     ssz.resize(ssz.len() + blob_bytes, 0);
-    Proposal::from_ssz(blinded.preset(), blinded.fork(), false, &ssz).map_err(|error| error.to_string())
+    // From Izar on, a builder's block has a whole form too: the one with the attestations.
+    let is_builders = blinded.builder_bid().is_some();
+    Proposal::from_ssz(blinded.preset(), blinded.fork(), is_builders, &ssz).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

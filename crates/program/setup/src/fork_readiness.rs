@@ -21,9 +21,10 @@ const STATUS_BYTES: usize = 64 << 10;
 /// the fork has no builder registry.
 const FIRST_BLOCK_SLOTS: u64 = 2;
 
-/// Tests whether a remote signer supports the messages of the active fork and of each later one, from Gloas on.
+/// Tests whether a remote signer supports the messages of the active fork and of each later one, from Gloas until Izar.
 pub async fn test_signer(signer: &RemoteSigner, spec: &Spec) -> Option<Gap> {
-    for ScheduledFork { fork, epoch, .. } in to_test(spec, EpochClock::of(spec).current_epoch()) {
+    let forks = to_test(spec, EpochClock::of(spec).current_epoch());
+    for ScheduledFork { fork, epoch, .. } in forks.filter(|scheduled| scheduled.fork.has_bls()) {
         if let Some(gap) = gap_of_signer(&signer.name(), fork, signer.test_fork(spec, epoch).await) {
             return Some(gap);
         }

@@ -45,7 +45,15 @@ impl ChainView {
         let known = ChainFile::of(data).known(lock.definition.fork_version)?;
         let client = client_of(endpoints, lock, known)?;
         let spec = client.spec().await?;
-        let keys: Vec<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
+        let mut keys: Vec<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
+
+        client.expect_izar(&spec);
+        if !spec.fork_at(EpochClock::of(&spec).current_epoch()).has_bls() {
+            let own = store::pq_keys::keys(data);
+            client.set_xmss_keys(own.iter().map(|key| (eth::Bytes40(key.public_key.0), key.validator.0)));
+            keys.extend(own.iter().filter(|key| key.joins_with.is_some()).map(|key| key.validator.0));
+        }
+
         let noting = client.noting_source();
         let validators = noting.validators_by_pubkey(&keys).await?;
         // The queues are only requested from the first beacon node, so put one that responds first.
@@ -76,6 +84,22 @@ impl ChainView {
 
     pub fn epoch(&self) -> Epoch {
         EpochClock::of(&self.spec).current_epoch()
+    }
+
+    pub fn has_bls(&self) -> bool {
+        self.spec.fork_at(self.epoch()).has_bls()
+    }
+
+    /// Returns a warning for an exit that is kept for later, if Izar is scheduled.
+    ///
+    /// # Errors
+    /// Izar has begun.
+    pub fn check_signed_exits(&self) -> Result<Option<String>, error_help::Explanation> {
+        if !self.has_bls() {
+            return Err(error_help::Explanation::new("the chain takes no signed exits since the Izar fork")
+                .help("`phalanx validators exit` prints the transaction with which the withdrawal address exits a validator"));
+        }
+        Ok(izar_date(&self.spec).map(|date| format!("signed exits become void at the Izar fork, on {date}")))
     }
 
     /// Publishes a complete exit.
@@ -147,4 +171,21 @@ fn client_of(endpoints: Endpoints, lock: &Lock, chain: Option<KnownChain>) -> Re
         ..ClientConfig::default()
     };
     Ok(Client::new(config, &mut Registry::default())?)
+}
+
+/// The fork's date, if it is scheduled.
+pub fn izar_date(spec: &Spec) -> Option<String> {
+    spec.fork_epoch(eth::Fork::Izar).map(|epoch| cluster::utc_time(spec.unix_time_of(epoch)))
+}
+
+/// Returns a warning for a deposit, if Izar is scheduled.
+///
+/// # Errors
+/// Izar has begun.
+pub fn check_deposits(spec: &Spec) -> Result<Option<String>, String> {
+    if !spec.fork_at(EpochClock::of(spec).current_epoch()).has_bls() {
+        return Err("since the Izar fork, the chain refunds deposits to the old contract, and this release cannot use the new one".to_owned());
+    }
+    Ok(izar_date(spec)
+        .map(|date| format!("a deposit that is still in the queue at the Izar fork, on {date}, is refunded")))
 }

@@ -209,6 +209,9 @@ table! {
     /// The alerts that the node has already sent to its operator.
     pub ALERTS = "alerts.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, edit: Left, access: Write;
+    /// From Izar on, the epoch up to which the node has had no gap, although its validators have not had to attest.
+    pub WATCHED_EPOCH = "watched-epoch":
+        place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, edit: Left, access: Write;
     /// The file that keeps failures visible after a restart. For each component, such as a beacon node or a signer, it has the latest
     /// result of each task, such as building a block. No duty depends on this file.
     pub ATTEMPTS = "attempts.json":

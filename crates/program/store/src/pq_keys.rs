@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use cluster::GroupKey;
-use custody::pq_keys::CeremonyDirectory;
+use custody::pq_keys::{CeremonyDirectory, OwnKey};
 use error_help::Explanation;
 use threshold_xmss::{Outcome, Record};
 
@@ -29,6 +29,23 @@ pub fn records(data: &DataDirectory) -> Result<Vec<(CeremonyDirectory, Record)>,
     Ok(all)
 }
 
+/// Returns all complete keys that can be read. The keeper reports the other files.
+pub fn keys(data: &DataDirectory) -> Vec<OwnKey> {
+    let records =
+        directories(data).unwrap_or_default().into_iter().filter_map(|directory| directory.record().ok()?);
+    records.flat_map(|record| OwnKey::all_of(&record)).collect()
+}
+
+/// Without the file, the gap counts from the ledger's last attestation.
+pub fn watched_epoch(data: &DataDirectory) -> Option<eth::Epoch> {
+    let file = std::fs::File::open(data.path(names::WATCHED_EPOCH)).ok()?;
+    io::read_to_string(io::Read::take(file, 32)).ok()?.strip_suffix('\n')?.parse().ok()
+}
+
+pub fn store_watched_epoch(data: &DataDirectory, epoch: eth::Epoch) -> io::Result<()> {
+    std::fs::write(data.path(names::WATCHED_EPOCH), format!("{epoch}\n"))
+}
+
 /// Returns the validators that have a complete key.
 pub fn validators(data: &DataDirectory) -> Result<BTreeSet<GroupKey>, Error> {
     Ok(records(data)?
@@ -36,6 +53,15 @@ pub fn validators(data: &DataDirectory) -> Result<BTreeSet<GroupKey>, Error> {
         .flat_map(|(_, record)| record.keys())
         .map(|key| GroupKey(key.validator))
         .collect())
+}
+
+/// Like [`validators`], but without the keys that an operator has lost, according to the running node.
+pub fn ready_validators(data: &DataDirectory) -> Result<BTreeSet<GroupKey>, Error> {
+    let mut records = records(data)?;
+    records.retain(|(directory, _)| {
+        directory.progress().is_none_or(|progress| progress.without_stock.is_empty())
+    });
+    Ok(records.iter().flat_map(|(_, record)| record.keys()).map(|key| GroupKey(key.validator)).collect())
 }
 
 /// # Errors

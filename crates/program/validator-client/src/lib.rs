@@ -159,7 +159,9 @@ impl<N: Node> Client<N> {
         }
         loop {
             self.parts.clock.until(self.parts.spec.slot_start_ns(slot)).await;
-            if self.parts.spec.check_known(self.parts.spec.epoch_of(slot)).is_err() {
+            if self.parts.spec.check_known(self.parts.spec.epoch_of(slot)).is_err()
+                || !self.parts.spec.has_bls(slot)
+            {
                 // The previous slot's tasks still finish.
                 return std::future::pending().await;
             }

@@ -47,7 +47,7 @@ fn steal(context: &Context<'_>, right: &Proposal) -> Arc<Proposal> {
     let (fees, builds) = ((right.fee_recipient(), Address([6; 20])), Builds::Payload(None));
     Arc::new(context.chain.block_with_payload(
         right.slot(),
-        right.randao_reveal(),
+        right.randao_reveal().signature().expect("the worlds end before Izar"),
         right.parent_root(),
         fees,
         builds,

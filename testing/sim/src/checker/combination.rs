@@ -218,6 +218,7 @@ fn signed(what: &Publication, assignments: &[Assignment]) -> Vec<(Signed, Valida
             };
             requests.iter().zip(assignments).map(item).collect()
         }
+        Publication::Xmss(_) => unreachable!("the worlds end before Izar"),
         Publication::Exit(exit) => {
             vec![(Signed::Exit(exit.message), exit.message.validator_index, exit.signature)]
         }

@@ -47,6 +47,9 @@ pub fn expected(case: Case) -> Expected {
         Case::Objection(rejection) => of_rejection(rejection)[0],
         Case::Rejection(rejection) => of_rejection(rejection)[1],
         Case::Input(InputKind::PeerReadsNoPlurals | InputKind::WatermarksUnsupported) => OTHER_CLIENTS,
+        Case::Input(InputKind::Izar) | Case::Output(OutputKind::Izar) => {
+            Expected::Unreached("the worlds end before Izar")
+        }
         Case::Input(InputKind::Builders) => Expected::Unreached("only scenarios list builders"),
         Case::Input(InputKind::SharesContradicted | InputKind::DoubtedPeers | InputKind::SharesConfirmed) => {
             Expected::Unreached("only lives have several key shares")
@@ -86,7 +89,11 @@ const fn of_reason(reason: Reason) -> [Expected; 7] {
         Reason::NotOurDuty => [NOT, NOT, NOT, NOT, YES, YES, NOT],
         Reason::TooEarly => [NOT, NOT, NOT, NOT, FEW, FEW, NOT],
         Reason::Expired => [NOT, NOT, NOT, NOT, YES, YES, NOT],
-        Reason::UnknownFork => [NOT; 7],
+        Reason::UnknownFork
+        | Reason::BlsEnded
+        | Reason::NoFreeLeaf
+        | Reason::PqKeyUnavailable
+        | Reason::AwaitsDuty => [NOT; 7],
         Reason::BeaconNodeSilent => [NOT, NOT, NOT, NOT, YES, NOT, YES],
         Reason::Undecided => [NOT, NOT, NOT, NOT, YES, NOT, YES],
         Reason::RandaoIncomplete => [NOT, NOT, NOT, NOT, YES, NOT, YES],

@@ -32,6 +32,7 @@ kinds! {
     InputKind of Input {
         Input::Tick => Tick,
         Input::Leave => Leave,
+        Input::Joined(_) | Input::Revealed { .. } | Input::Prefer(_) | Input::Keeper(_) => Izar,
         Input::FeeRecipients(_) => FeeRecipients,
         Input::Builders(_) | Input::TakesBuilders(_) => Builders,
         Input::GathersProofs(_) => GathersProofs,
@@ -131,6 +132,7 @@ kinds! {
         Output::AnnounceHead(_) => AnnounceHead,
         Output::TakeUpWallTime { .. } => TakeUpWallTime,
         Output::Restart => Restart,
+        Output::Reveal { .. } | Output::SignWithKeepers { .. } | Output::StoreWatched(_) | Output::SendMessage { message: PeerMessage::Keeper { .. }, .. } | Output::Publish { what: Publication::Xmss(_), .. } => Izar,
         Output::StoreBrake(_) => StoreBrake,
         Output::StoreSelections { .. } => StoreSelections,
         Output::DeleteMarker(Marker::Doppelganger) => DeleteDoppelgangerMarker,

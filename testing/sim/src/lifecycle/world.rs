@@ -265,7 +265,7 @@ impl World {
             Preset::ALL[random.below(2)],
             genesis,
             [12_000, 5_000, 700][random.below(3)],
-            Fork::LATEST,
+            Fork::Heze,
         );
         let mut machines = Vec::new();
         for operator in 0..operators {

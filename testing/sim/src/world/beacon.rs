@@ -33,8 +33,12 @@ impl Chain {
             Fetch::Block { .. } if !beacon.serves_duties() || beacon.builds_nothing => return None,
             Fetch::Block { key, randao_reveal, .. } => {
                 let parent = self.head_root(Slot(duty.slot.0.saturating_sub(1 + beacon.skips)), beacon);
-                let block =
-                    self.built(duty.slot, *randao_reveal, parent, (beacon.fee_recipient, beacon.builds));
+                let block = self.built(
+                    duty.slot,
+                    randao_reveal.signature().expect("the worlds end before Izar"),
+                    parent,
+                    (beacon.fee_recipient, beacon.builds),
+                );
                 Content::Proposer { key: *key, proposal: Arc::new(block) }
             }
             Fetch::Aggregates { data_root, committees } if beacon.aggregates => {

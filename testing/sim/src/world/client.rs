@@ -238,7 +238,7 @@ impl World {
         let proposal = match self.nodes[node].client {
             Client::SignsSomethingElse => self.chain.block(
                 proposal.slot(),
-                proposal.randao_reveal(),
+                proposal.randao_reveal().signature().expect("the worlds end before Izar"),
                 Root([9; 32]),
                 proposal.fee_recipient(),
             ),

@@ -130,8 +130,11 @@ impl Lie {
                     let proposal = Arc::new(chain.block(slot, randao, parent, fees));
                     value(Content::Proposer { key: *key, proposal })
                 };
-                let (slot, randao, parent) =
-                    (proposal.slot(), proposal.randao_reveal(), proposal.parent_root());
+                let (slot, randao, parent) = (
+                    proposal.slot(),
+                    proposal.randao_reveal().signature().expect("the worlds end before Izar"),
+                    proposal.parent_root(),
+                );
                 let alone =
                     |proposal| vec![value(Content::Proposer { key: *key, proposal: Arc::new(proposal) })];
                 let (fees, old_contents) = (proposal.fee_recipient(), |fees| {

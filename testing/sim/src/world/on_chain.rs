@@ -199,7 +199,7 @@ impl World {
             attestations.retain(|attestation| {
                 attestation.data.slot >= since || wanted.contains(&attestation.data.slot)
             });
-            SearchResult { since, head: block_root(head_slot, 0), head_slot, attestations }
+            SearchResult { since, head: block_root(head_slot, 0), head_slot, attestations, first_duty: None }
         });
 
         let beacon = self.nodes[node].best_beacon();

@@ -24,6 +24,9 @@ impl World {
         }
         self.reaches_stage(node, &output);
         match output {
+            Output::Reveal { .. } | Output::SignWithKeepers { .. } | Output::StoreWatched(_) => {
+                unreachable!("the worlds end before Izar")
+            }
             Output::Resolve(epoch) => self.resolve(node, epoch),
             Output::Fetch { duty, what, head, source } => {
                 self.fetch((node, source), duty, &what, head.as_ref())

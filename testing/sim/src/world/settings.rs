@@ -135,7 +135,7 @@ impl Default for Settings {
             is_observed: true,
             recomputes_times: false,
             head_ms: Some(2_000),
-            forks: LocalForks::LATEST,
+            forks: LocalForks::HEZE,
             split_keys: None,
         }
     }

@@ -5,11 +5,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::envelope::{Blobs, CellProofs, Envelope};
-use super::gloas::{ExecutionPayload, SELF_BUILD, SignedExecutionPayloadBid};
+use super::gloas::{ExecutionPayload, ExecutionPayloadBid, SELF_BUILD};
 use crate::container::Field;
 use crate::proposal::{CELLS_PER_BLOB, ProposalContainer, ProposalParts, blobs_fit, split_off_blobs};
 use crate::{
-    BeaconBlockHeader, Container, DecodeError, Fork, Graffiti, Preset, Root, SignatureBytes, Slot,
+    BeaconBlockHeader, Container, DecodeError, Fork, Graffiti, Preset, Reveal, Root, SignatureBytes, Slot,
     ValidatorIndex,
 };
 
@@ -17,19 +17,21 @@ use crate::{
 pub trait Body: Field + Serialize + DeserializeOwned {
     /// The fork's `ExecutionRequests`.
     type Requests: Field + Serialize + DeserializeOwned;
+    /// The fork's `SignedBeaconBlock`.
+    type SignedBlock: Field + Serialize + DeserializeOwned;
     /// The preset that determines the body's sizes.
     const PRESET: Preset;
     /// The fork that uses this body.
     const FORK: Fork;
 
     /// The proposer's RANDAO reveal.
-    fn randao_reveal(&self) -> SignatureBytes;
+    fn randao_reveal(&self) -> Reveal;
 
     /// The proposer's graffiti.
     fn graffiti(&self) -> Graffiti;
 
-    /// The bid that identifies the block's payload and its builder.
-    fn bid(&self) -> &SignedExecutionPayloadBid;
+    /// The bid that identifies the block's payload and its builder, with its BLS signature. From Izar on, that is zero.
+    fn bid(&self) -> (&ExecutionPayloadBid, SignatureBytes);
 }
 
 /// `BeaconBlock`: an unsigned beacon block, which contains a bid instead of an execution payload.
@@ -106,13 +108,13 @@ impl<B: Field, Requests: Field> Contents<B, Requests> {
 
 /// A block alone counts as a blinded proposal, because its transactions are in a separate envelope.
 impl<B: Body> ProposalContainer for Block<B> {
-    type Signed = SignedBlock<B>;
+    type Signed = B::SignedBlock;
     const PRESET: Preset = B::PRESET;
     const FORKS: &'static [Fork] = &[B::FORK];
     const BLINDED: bool = true;
 
     fn parts(&self) -> ProposalParts {
-        let bid = &self.body.bid().message;
+        let (bid, signature) = self.body.bid();
         ProposalParts {
             header: BeaconBlockHeader {
                 slot: self.slot,
@@ -132,14 +134,14 @@ impl<B: Body> ProposalContainer for Block<B> {
             transactions_root: None,
             blobs_fit: true,
             is_payload_empty: false,
-            builder_bid: self.body.bid().of_builder(),
+            builder_bid: bid.of_builder(signature),
             parent_payload: Some(bid.parent_block_hash),
         }
     }
 }
 
 impl<B: Body> ProposalContainer for Contents<B, B::Requests> {
-    type Signed = SignedBlock<B>;
+    type Signed = B::SignedBlock;
     const PRESET: Preset = B::PRESET;
     const FORKS: &'static [Fork] = &[B::FORK];
     const BLINDED: bool = false;
@@ -158,7 +160,7 @@ impl<B: Body> Contents<B, B::Requests> {
     /// Like [`ProposalContainer::parts`], but takes the blob count as an argument, so that the blobs need not be decoded.
     fn parts_with_blobs(&self, blobs: usize) -> ProposalParts {
         let block = self.block.parts();
-        let bid = &self.block.body.bid().message;
+        let (bid, _) = self.block.body.bid();
         let envelope = &self.execution_payload_envelope;
         let is_own = bid.builder_index == SELF_BUILD && envelope.is_promised_by(bid, &block.header);
         let proofs = self.kzg_proofs.len();

@@ -135,17 +135,14 @@ pub struct SignedExecutionPayloadBid {
     pub signature: SignatureBytes,
 }
 
-impl SignedExecutionPayloadBid {
-    /// Returns the builder's payment and signature, or `None` if the proposer built the payload itself.
-    pub fn of_builder(&self) -> Option<crate::BuilderBid> {
-        if self.message.builder_index == SELF_BUILD {
-            return None;
-        }
-        Some(crate::BuilderBid {
-            value_gwei: self.message.value,
-            promised_gwei: self.message.execution_payment,
-            root: crate::Container::root(&self.message),
-            signature: self.signature,
+impl ExecutionPayloadBid {
+    /// Returns the builder's payment with this signature, or `None` if the proposer built the payload itself.
+    pub fn of_builder(&self, signature: SignatureBytes) -> Option<crate::BuilderBid> {
+        (self.builder_index != SELF_BUILD).then(|| crate::BuilderBid {
+            value_gwei: self.value,
+            promised_gwei: self.execution_payment,
+            root: self.root(),
+            signature,
         })
     }
 }

@@ -30,6 +30,8 @@ pub mod fulu;
 pub mod gloas;
 #[path = "sized/heze.rs"]
 pub mod heze;
+#[path = "sized/izar.rs"]
+pub mod izar;
 #[path = "sized/payload.rs"]
 pub mod payload;
 #[path = "sized/sync.rs"]

@@ -127,6 +127,11 @@ byte_string!(
     96
 );
 byte_string!(
+    /// A leanXMSS public key, or a node of a VRF tree (Izar).
+    Bytes40,
+    40
+);
+byte_string!(
     /// An execution layer address. Parsing accepts any case and does not verify the EIP-55 checksum. Output is lower case.
     Address,
     20
@@ -151,6 +156,34 @@ byte_string!(
     KzgProof,
     48
 );
+
+impl PublicKeyBytes {
+    /// The form in which execution requests name a leanXMSS key: after eight zero bytes, which no BLS key begins with.
+    pub fn of_xmss(key: Bytes40) -> PublicKeyBytes {
+        PublicKeyBytes(std::array::from_fn(|at| at.checked_sub(8).map_or(0, |at| key.0[at])))
+    }
+
+    /// The inverse of [`PublicKeyBytes::of_xmss`].
+    pub fn xmss(&self) -> Option<Bytes40> {
+        self.0.strip_prefix(&[0; 8])?.try_into().ok()
+    }
+
+    /// The key that Izar gives to a validator with this BLS key, if it has registered none.
+    pub fn unregistered(&self) -> Bytes40 {
+        Bytes40(std::array::from_fn(|at| self.0[at]))
+    }
+
+    /// Reads a key of 48 bytes, or a leanXMSS key of 40 bytes.
+    ///
+    /// # Errors
+    /// The text is neither.
+    pub fn of_any_fork<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PublicKeyBytes, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        text.parse().or_else(|error| {
+            text.parse().map(PublicKeyBytes::of_xmss).map_err(|_| serde::de::Error::custom::<HexError>(error))
+        })
+    }
+}
 
 impl SignatureBytes {
     /// The point at infinity, which is the aggregate of zero signatures, as in a sync aggregate without participants.

@@ -41,7 +41,7 @@ macro_rules! sized {
 
 impl Proposal {
     /// Returns a blinded copy of this block, meaning a copy without the execution payload and blobs. The copy has `is_payload_held` set,
-    /// which distinguishes it from a builder's blinded block.
+    /// which distinguishes it from a builder's blinded block. From Izar on, it also lacks the attestations.
     ///
     /// Returns `None` if the block is already blinded. Also returns `None` if the payload or blobs are missing, or the number of blobs or
     /// proofs does not fit the commitments. Blinding would hide such a defect from the nodes that validate the block.
@@ -52,7 +52,12 @@ impl Proposal {
         let preset = self.preset();
         let fork = self.fork();
         let blinded = match self.envelope_summary() {
-            Some(summary) => Proposal::from_held_ssz(preset, fork, payload::block(&self.ssz), Some(summary)),
+            Some(summary) => Proposal::from_held_ssz(
+                preset,
+                fork,
+                &self.slim_block(payload::block(&self.ssz)),
+                Some(summary),
+            ),
             None => {
                 let [start, end, _] = offsets(&mut &self.ssz[..]).ok()?;
                 let block = self.ssz.get(start as usize..end as usize)?;
@@ -80,7 +85,7 @@ impl Proposal {
         ssz: &[u8],
         summary: Option<EnvelopeSummary>,
     ) -> Result<Proposal, DecodeError> {
-        let mut proposal = Proposal::from_ssz(preset, fork, true, ssz)?;
+        let mut proposal = Proposal::from_slim_ssz(preset, fork, true, ssz)?;
         let parts = &mut proposal.parts;
         match (fork.has_envelopes(), summary) {
             (true, Some(summary)) if parts.is_self_built => {
@@ -114,7 +119,7 @@ impl Proposal {
         append(&mut ssz, offsets);
         ssz.extend_from_slice(&self.ssz);
         ssz.extend_from_slice(envelope);
-        Proposal::from_ssz(self.preset(), self.fork(), false, &ssz)
+        Proposal::decode(super::Form { blinded: false, ..self.form }, ssz.into())
             .ok()
             .filter(|whole| self.is_blinded_form_of(whole))
     }

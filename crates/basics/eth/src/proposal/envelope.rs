@@ -13,7 +13,7 @@
 //! - 12 is where the first field starts, after the three offsets.
 //! - P and B are where the KZG proofs and the blobs start in the unsigned `BlockContents`.
 //! - 100 is where the block starts within a signed block, after its own offset (4 bytes) and the signature (96 bytes). Signing inserts
-//!   these 100 bytes, so the proofs and the blobs move by as much.
+//!   these 100 bytes, so the proofs and the blobs move by as much. A leanXMSS signature adds 2,268 bytes instead.
 
 use libssz::DecodeError as SszError;
 
@@ -29,21 +29,22 @@ pub(super) const CONTENTS: u32 = 12;
 
 /// Converts the SSZ of a valid unsigned proposal into the SSZ of the signed one, by inserting `signature`. The inverse of `open`. `blinded`
 /// is true if `unsigned` is a block alone, and false if it is a `BlockContents` with proofs and blobs.
-pub(super) fn close(blinded: bool, unsigned: &[u8], signature: &SignatureBytes) -> Vec<u8> {
-    let mut signed = Vec::with_capacity(unsigned.len() + SIGNED as usize);
+pub(super) fn close(blinded: bool, unsigned: &[u8], signature: &[u8]) -> Vec<u8> {
+    let added = (OFFSET + signature.len()) as u32;
+    let mut signed = Vec::with_capacity(unsigned.len() + added as usize);
     let mut block = unsigned;
     if !blinded {
         let [_, proofs, blobs] = offsets(&mut block).expect("sound block contents begin with three offsets");
-        append(&mut signed, [CONTENTS, proofs + SIGNED, blobs + SIGNED]);
+        append(&mut signed, [CONTENTS, proofs + added, blobs + added]);
     }
-    append(&mut signed, [SIGNED]);
-    signed.extend_from_slice(signature.as_bytes());
+    append(&mut signed, [added]);
+    signed.extend_from_slice(signature);
     signed.extend_from_slice(block);
     signed
 }
 
 /// Returns the SSZ of a signed container whose message, of variable size, has the SSZ `message`.
-pub(crate) fn with_signature(message: &[u8], signature: &SignatureBytes) -> Vec<u8> {
+pub(crate) fn with_signature(message: &[u8], signature: &[u8]) -> Vec<u8> {
     close(true, message, signature)
 }
 

@@ -27,7 +27,7 @@ pub(super) type Checked = (Vec<u8>, ProposalParts);
 impl Layout {
     /// Returns the functions that decode and encode a block proposal of the given fork and preset, either full or blinded.
     pub(super) fn find(form: Form) -> Result<Layout, DecodeError> {
-        let Form { preset, fork, blinded } = form;
+        let Form { preset, fork, blinded, is_slim } = form;
         Ok(match (fork.blocks()?, preset, blinded) {
             (BlockForm::Electra, Preset::Mainnet, false) => Layout::of::<mainnet::electra::BlockContents>(),
             (BlockForm::Electra, Preset::Minimal, false) => Layout::of::<minimal::electra::BlockContents>(),
@@ -47,6 +47,18 @@ impl Layout {
             (BlockForm::Heze, Preset::Minimal, false) => Layout::of::<minimal::heze::BlockContents>(),
             (BlockForm::Heze, Preset::Mainnet, true) => Layout::of::<mainnet::heze::BeaconBlock>(),
             (BlockForm::Heze, Preset::Minimal, true) => Layout::of::<minimal::heze::BeaconBlock>(),
+            (BlockForm::Izar, Preset::Mainnet, false) if is_slim => {
+                Layout::of::<mainnet::izar::SlimContents>()
+            }
+            (BlockForm::Izar, Preset::Minimal, false) if is_slim => {
+                Layout::of::<minimal::izar::SlimContents>()
+            }
+            (BlockForm::Izar, Preset::Mainnet, true) if is_slim => Layout::of::<mainnet::izar::SlimBlock>(),
+            (BlockForm::Izar, Preset::Minimal, true) if is_slim => Layout::of::<minimal::izar::SlimBlock>(),
+            (BlockForm::Izar, Preset::Mainnet, false) => Layout::of::<mainnet::izar::BlockContents>(),
+            (BlockForm::Izar, Preset::Minimal, false) => Layout::of::<minimal::izar::BlockContents>(),
+            (BlockForm::Izar, Preset::Mainnet, true) => Layout::of::<mainnet::izar::BeaconBlock>(),
+            (BlockForm::Izar, Preset::Minimal, true) => Layout::of::<minimal::izar::BeaconBlock>(),
         })
     }
 

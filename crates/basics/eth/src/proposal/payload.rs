@@ -144,6 +144,13 @@ impl OwnPayload {
         &self.ssz[envelope as usize..proofs as usize]
     }
 
+    pub(super) fn ssz_with(&self, signature: &[u8]) -> Vec<u8> {
+        match self.has_blobs {
+            true => envelope::close(false, &self.ssz, signature),
+            false => envelope::with_signature(self.envelope_ssz(), signature),
+        }
+    }
+
     /// Attaches a signature over [`OwnPayload::root`], in the [`BeaconBuilder`](crate::DomainType::BeaconBuilder) domain of the slot's
     /// epoch.
     pub fn sign(self, signature: SignatureBytes) -> SignedOwnPayload {
@@ -165,10 +172,7 @@ impl SignedOwnPayload {
     /// Encodes the payload as SSZ: a `SignedExecutionPayloadEnvelopeContents`, or a `SignedExecutionPayloadEnvelope` if the blobs are not
     /// included.
     pub fn to_ssz(&self) -> Vec<u8> {
-        match self.payload.has_blobs {
-            true => envelope::close(false, &self.payload.ssz, &self.signature),
-            false => envelope::with_signature(self.payload.envelope_ssz(), &self.signature),
-        }
+        self.payload.ssz_with(&self.signature.0)
     }
 
     /// Encodes the payload as Beacon API JSON: a `SignedExecutionPayloadEnvelopeContents`, or a `SignedExecutionPayloadEnvelope` if the
@@ -183,6 +187,19 @@ impl SignedOwnPayload {
 /// Returns the block's bytes within SSZ-encoded Gloas block contents, which must be valid.
 pub(super) fn block(contents: &[u8]) -> &[u8] {
     cut(contents).0
+}
+
+/// Returns a copy of valid SSZ-encoded block contents with another block.
+pub(super) fn with_block(contents: &[u8], block: &[u8]) -> Vec<u8> {
+    let (old, beside) = cut(contents);
+    let start = beside.offsets[0] - old.len() as u32;
+
+    let mut replaced = Vec::with_capacity(start as usize + block.len() + beside.bytes.len());
+    append(&mut replaced, [start]);
+    append(&mut replaced, beside.offsets.map(|offset| offset - old.len() as u32 + block.len() as u32));
+    replaced.extend_from_slice(block);
+    replaced.extend_from_slice(beside.bytes);
+    replaced
 }
 
 /// Returns a copy of SSZ-encoded Gloas block contents with the proof and blob lists emptied. The input must be valid.

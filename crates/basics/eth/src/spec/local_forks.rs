@@ -7,11 +7,17 @@ use super::{FAR_FUTURE_EPOCH, Spec};
 use crate::{Epoch, Fork, UnknownFork};
 
 /// The forks that a local test chain can run.
-const FORKS: [Fork; 3] = [Fork::Fulu, Fork::Gloas, Fork::Heze];
+const FORKS: [Fork; 4] = [Fork::Fulu, Fork::Gloas, Fork::Heze, Fork::Izar];
 
-/// The first epoch of each fork on a local test chain. By default, the chain starts at the latest fork.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The first epoch of each fork on a local test chain. By default, the chain stays at Heze.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LocalForks([Epoch; FORKS.len()]);
+
+impl Default for LocalForks {
+    fn default() -> LocalForks {
+        LocalForks::HEZE
+    }
+}
 
 /// The error for a text that is no fork schedule.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,10 +37,10 @@ pub enum InvalidForks {
 }
 
 impl LocalForks {
-    /// A chain that starts at the latest fork.
-    pub const LATEST: LocalForks = LocalForks([Epoch(0); FORKS.len()]);
+    /// A chain that stays at Heze, the last fork with BLS keys.
+    pub const HEZE: LocalForks = LocalForks([Epoch(0), Epoch(0), Epoch(0), FAR_FUTURE_EPOCH]);
     /// A chain that stays at Fulu, the last fork whose blocks contain their payloads.
-    pub const FULU: LocalForks = LocalForks([Epoch(0), FAR_FUTURE_EPOCH, FAR_FUTURE_EPOCH]);
+    pub const FULU: LocalForks = LocalForks([Epoch(0), FAR_FUTURE_EPOCH, FAR_FUTURE_EPOCH, FAR_FUTURE_EPOCH]);
 
     /// Returns the schedule with `fork` at `epoch`. Earlier forks that had not begun by then begin in the same epoch.
     #[must_use]
@@ -133,8 +139,8 @@ mod tests {
 
     #[test]
     fn the_default_is_the_latest_fork() {
-        assert_eq!(LocalForks::default().last(), (Fork::LATEST, Epoch(0)));
-        assert_eq!(LocalForks::default(), LocalForks::LATEST);
+        assert_eq!(LocalForks::default().last(), (Fork::Heze, Epoch(0)));
+        assert_eq!(LocalForks::default(), LocalForks::HEZE);
     }
 
     #[test]

@@ -38,7 +38,7 @@ fn a_proposal_shows_the_fields_of_its_block() {
     assert_eq!(proposal.slot(), Slot(7));
     assert_eq!(proposal.proposer_index(), ValidatorIndex(3));
     assert_eq!(proposal.parent_root(), contents.block.parent_root);
-    assert_eq!(proposal.randao_reveal(), contents.block.body.randao_reveal);
+    assert_eq!(proposal.randao_reveal(), contents.block.body.randao_reveal.into());
     assert_eq!(proposal.graffiti(), Graffiti([6; 32]));
     assert_eq!(proposal.fee_recipient(), Address([9; 20]));
     assert_eq!(proposal.block_root(), contents.block.root());

@@ -16,7 +16,7 @@ pub(super) fn problems(facts: &Facts) -> Vec<Finding> {
     let Some(keys) = &facts.pq_keys else { return Vec::new() };
 
     let unavailable = keys.errors.first().map(|error| {
-        let consequence = "This node cannot make these keys, or keep them for the Izar fork.";
+        let consequence = "This node cannot make these keys, or sign with them.";
         Finding::new(
             Subject::PqKeyFiles,
             Level::Poor,
@@ -28,8 +28,54 @@ pub(super) fn problems(facts: &Facts) -> Vec<Finding> {
     });
 
     // Without a date, an unregistered validator is only a task.
-    let registration = foreign(keys).or_else(|| unregistered(keys).filter(|_| keys.deadline_s.is_some()));
-    unavailable.into_iter().chain(registration).collect()
+    let registration = foreign(keys)
+        .or_else(|| unregistered(keys).filter(|_| keys.deadline_s.is_some() || keys.are_signing));
+    unavailable.or_else(|| lacking(keys)).into_iter().chain(registration).chain(running_out(keys)).collect()
+}
+
+fn lacking(keys: &PqKeys) -> Option<Finding> {
+    let who = crate::pq_keys::operators(&keys.lacking_operators);
+    let step = "Start that node. If it has lost its keys, restore a backup that was made after them.";
+
+    (!keys.lacking_operators.is_empty()).then(|| {
+        Finding::new(
+            Subject::PqKeyFiles,
+            Level::Poor,
+            &format!("The post-quantum keys are not whole at {who}"),
+            "From Izar on, that counts as a failed node.",
+            step,
+        )
+        .because(&format!("the keys' files have been missing or unconfirmed at {who} for six hours"))
+    })
+}
+
+fn running_out(keys: &PqKeys) -> Option<Finding> {
+    let (validators, title, cause) = match keys.outrun.is_empty() {
+        true => (
+            &keys.ending,
+            "The post-quantum key ends soon for",
+            "the key's last signature is less than 90 days away",
+        ),
+        false => (
+            &keys.outrun,
+            "The post-quantum key is too small for",
+            "the attestations come faster than the key gets new signatures",
+        ),
+    };
+    let step =
+        "Consolidate into a validator with a larger key, or exit. `phalanx pq-keys` shows each key's end.";
+
+    (!validators.is_empty()).then(|| {
+        let title = format!("{title} {}", count(validators.len(), "validator"));
+        Finding::new(
+            Subject::PqKeyLife,
+            Level::Poor,
+            &title,
+            "A duty for which the key has no signature is missed.",
+            step,
+        )
+        .because(&format!("{cause}, for {}", first_keys(validators.iter())))
+    })
 }
 
 pub(super) fn tasks(facts: &Facts) -> Vec<Finding> {
@@ -59,7 +105,9 @@ pub(super) fn tasks(facts: &Facts) -> Vec<Finding> {
             "Run `phalanx backup`, and store the file on another machine.",
         ))
     } else {
-        let is_due = keys.deadline_s.is_none() && keys.ceremonies.iter().all(|ceremony| ceremony.is_ready());
+        let is_due = keys.deadline_s.is_none()
+            && !keys.are_signing
+            && keys.ceremonies.iter().any(|ceremony| ceremony.is_ready());
         unregistered(keys).filter(|_| is_due).map(|finding| Finding { key: Subject::PqKeys, ..finding })
     };
     Vec::from_iter(next)
@@ -88,7 +136,11 @@ fn unregistered(keys: &PqKeys) -> Option<Finding> {
     let consequence =
         format!("A validator without a finalized registration is exited at the Izar fork{when}.");
     let has_key = keys.registrations.contains_key(&Registration::Unregistered);
-    let step = if has_key { REGISTER } else { "Run `phalanx suggest pq-keys --dealer`." };
+    let step = match has_key {
+        _ if keys.are_signing => "If this node has lost the keys, restore a backup that was made after them.",
+        true => REGISTER,
+        false => "Run `phalanx suggest pq-keys --dealer`.",
+    };
 
     let cause = format!("no post-quantum key is registered for {}", first_keys(validators.iter()));
     (!validators.is_empty()).then(|| {

@@ -36,12 +36,19 @@ impl Observations {
         if !self.assess_readiness(may_wait_for_ever, now, spec).is_ready() || self.lacks_signer() {
             return Some(false);
         }
+        if let Some(signing) = self.pq_signing {
+            return Some(spec.slot_at_ns(now.0) >= signing.usable_from);
+        }
         self.signers.as_ref().map(|signers| signers.validator_count() >= validators)
     }
 
     /// Returns true if the node's signers are known to be unable to sign for at least one of the cluster's validators. `validators` is the
     /// total number of validators. This can be true even before a duty is missed.
     pub(crate) fn cannot_sign_for_all(&self, validators: usize) -> bool {
+        if self.pq_signing.is_some() {
+            return self.is_locked_out();
+        }
+
         let may_client_sign = self.has_validator_api && self.silent_signers.is_empty();
         let is_loading = self.starting_signers > 0 || self.opened_keystores.is_some();
         self.lacks_signer()
@@ -60,7 +67,10 @@ impl Observations {
 
         // Only a signature shows that a validator client runs, and has key shares.
         let has_duties = self.history.validators.iter().any(|it| it.is_active || it.has_activated(epoch));
-        let awaits_signature = has_duties && !self.has_signed && self.lacks_own_share(validators);
+        let awaits_signature = match self.pq_signing {
+            Some(signing) => slot < signing.settled_from,
+            None => has_duties && !self.has_signed && self.lacks_own_share(validators),
+        };
 
         let is_limited = self.holds.rollback_check.is_some_and(|check| {
             let local = self.beacon_overview.iter().flat_map(|overview| &overview.local);
@@ -86,7 +96,8 @@ impl Observations {
 
     /// Returns true if some validator's key share is held only by signers that are not responding.
     pub(crate) fn lacks_signer(&self) -> bool {
-        !self.silent_signers.is_empty()
+        self.pq_signing.is_none()
+            && !self.silent_signers.is_empty()
             && self.signers.as_ref().is_some_and(|own| own.depends_on(&self.silent_signers))
     }
 
@@ -111,6 +122,10 @@ impl Observations {
     /// - The validator has duties, all keystores and remote signers have reported that they do not have its key share, and the API for
     ///   external validator clients is off.
     fn unsigned_keys(&self, epoch: Epoch) -> BTreeSet<GroupKey> {
+        if self.pq_signing.is_some() {
+            return BTreeSet::new();
+        }
+
         let mut keys = BTreeSet::from_iter(self.signing.unsigned(epoch));
         let are_all_shares_known = !self.has_validator_api && self.starting_signers == 0;
         if are_all_shares_known
@@ -129,6 +144,10 @@ impl Observations {
 
     /// Returns true if the keystores cannot be decrypted, and no remote signer has key shares either.
     pub(crate) fn is_locked_out(&self) -> bool {
+        if self.pq_signing.is_some() {
+            return self.pq_keys.as_ref().is_some_and(|keys| keys.ceremonies.is_empty());
+        }
+
         self.are_keystores_locked
             && self.signers.as_ref().is_none_or(|signers| signers.validator_count() == 0)
     }
@@ -180,7 +199,7 @@ impl Observations {
             Readiness::LedgerUnwitnessed
         } else if self.holds.is_checking_all() || self.holds.gap.is_some() {
             Readiness::DoppelgangerCheck
-        } else if now.0 - self.client_seen_at.0 > 2 * epoch_ns {
+        } else if self.pq_signing.is_none() && now.0 - self.client_seen_at.0 > 2 * epoch_ns {
             Readiness::ValidatorClientSilent
         } else if !self.unsigned_keys(epoch).is_empty() {
             Readiness::KeysMissing

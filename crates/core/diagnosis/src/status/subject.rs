@@ -89,6 +89,8 @@ pub enum Subject {
     /// The operator's next step towards registered post-quantum keys.
     PqKeys,
     PqKeyFiles,
+    /// A key is too small for its duties, or ends soon.
+    PqKeyLife,
     /// A validator has no registration or a foreign one.
     PqRegistration,
     /// The node with this peer index is offline or unable to do its duties.
@@ -131,7 +133,7 @@ pub enum Subject {
 /// Returns a table of every kind of problem, each with the name that identifies it in JSON and alerts.
 ///
 /// Some variants need the index of a peer, beacon node or signer. `position` fills in that index, and does not affect the names.
-fn names(position: usize) -> [(Subject, &'static str); 74] {
+fn names(position: usize) -> [(Subject, &'static str); 75] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -170,6 +172,7 @@ fn names(position: usize) -> [(Subject, &'static str); 74] {
         (Subject::RemovedShares, "removed_shares"),
         (Subject::PqKeys, "pq_keys"),
         (Subject::PqKeyFiles, "pq_key_files"),
+        (Subject::PqKeyLife, "pq_key_life"),
         (Subject::PqRegistration, "pq_registration"),
         (Subject::Peer(position), "node"),
         (Subject::PeerSigning(position), "signing"),

@@ -55,6 +55,7 @@ impl Topic {
             | RemovedShares
             | PqKeys
             | PqKeyFiles
+            | PqKeyLife
             | PqRegistration
             | Risk(RemoteSigner(_) | Keymanager) => Topic::Keys,
             BeaconNode(_) | Building(_) | Publishing(_) | Degradation(_) | LateHeads | Split | Stall

@@ -416,8 +416,18 @@ fn a_foreign_registration_is_a_problem_and_a_missing_one_only_once_izar_has_a_da
             public_key: cluster::GroupKey(eth::PublicKeyBytes([1; 48])),
             index: None,
             registration,
+            lasts_until_s: None,
         };
-        let keys = PqKeys { validators: vec![validator], deadline_s, ..PqKeys::default() }.summed_up();
+        let progress = threshold_xmss::Progress {
+            stage: threshold_xmss::Stage::Complete,
+            waiting_for: Vec::new(),
+            stored_bytes: 1,
+            without_stock: Vec::new(),
+            without_backup: Vec::new(),
+        };
+        let ceremonies = vec![crate::pq_keys::PqCeremony { id: eth::Root::ZERO, stock_bytes: 1, progress }];
+        let keys =
+            PqKeys { ceremonies, validators: vec![validator], deadline_s, ..PqKeys::default() }.summed_up();
         let verdict = diagnose(&Facts { pq_keys: Some(keys.into()), ..healthy(4) });
         Vec::from_iter(verdict.problems.iter().chain(&verdict.tasks).map(|finding| finding.key))
     };

@@ -14,30 +14,30 @@ type Plant = fn(&mut Facts);
 
 const GLOAS_S: u64 = 86_400;
 const HEZE_S: u64 = 2 * GLOAS_S;
-const IZAR_S: u64 = 3 * GLOAS_S;
+const ZETA_S: u64 = 3 * GLOAS_S;
 
 fn at(now: u64) -> Facts {
     let forks = scheduled(&[(Fork::Gloas, GLOAS_S), (Fork::Heze, HEZE_S)]);
     Facts { now, forks, has_passed_fork_tests: true, ..healthy(4) }
 }
 
-fn with_izar(now: u64) -> Facts {
+fn with_zeta(now: u64) -> Facts {
     let mut facts = at(now);
-    facts.forks.unsupported = Some(unsupported_fork(IZAR_S));
-    facts.readiness = if now < IZAR_S { Readiness::ForkAhead } else { Readiness::ForkUnknown };
+    facts.forks.unsupported = Some(unsupported_fork(ZETA_S));
+    facts.readiness = if now < ZETA_S { Readiness::ForkAhead } else { Readiness::ForkUnknown };
     facts
 }
 
 #[test]
 fn the_line_names_the_next_fork() {
-    let [gloas, heze, izar] = [GLOAS_S, HEZE_S, IZAR_S].map(utc_minute);
+    let [gloas, heze, zeta] = [GLOAS_S, HEZE_S, ZETA_S].map(utc_minute);
     for (facts, expected) in [
         (at(0), format!("Gloas fork: {gloas}, then Heze on {heze}, readiness checks passed")),
         (at(GLOAS_S), format!("Heze fork: {heze}, readiness checks passed")),
         (at(HEZE_S), format!("Heze fork: active since {heze}, readiness checks passed")),
-        (with_izar(GLOAS_S), format!("Heze fork: {heze}, readiness checks passed")),
-        (with_izar(HEZE_S), format!("Izar fork: {izar}, not supported")),
-        (with_izar(IZAR_S), format!("Izar fork: active since {izar}, not supported")),
+        (with_zeta(GLOAS_S), format!("Heze fork: {heze}, readiness checks passed")),
+        (with_zeta(HEZE_S), format!("Zeta fork: {zeta}, not supported")),
+        (with_zeta(ZETA_S), format!("Zeta fork: active since {zeta}, not supported")),
     ] {
         assert_eq!(diagnose(&facts).facts.pop(), Some(expected));
     }
@@ -88,10 +88,10 @@ fn no_other_problem_hides_an_unsupported_fork() {
         Readiness::SharesExpired,
     ];
     for readiness in others {
-        let verdict = diagnose(&Facts { readiness, ..with_izar(0) });
+        let verdict = diagnose(&Facts { readiness, ..with_zeta(0) });
         let finding = verdict.to_do().find(|finding| finding.key == Subject::Fork).expect("it is shown");
         let title =
-            format!("This release does not support the Izar fork, which begins on {}", utc_minute(IZAR_S));
+            format!("This release does not support the Zeta fork, which begins on {}", utc_minute(ZETA_S));
         assert_eq!(
             (&finding.title, finding.consequence.as_str()),
             (&title, "All duties will stop at the fork.")
@@ -101,14 +101,14 @@ fn no_other_problem_hides_an_unsupported_fork() {
 
 #[test]
 fn after_an_unsupported_fork_the_cluster_is_down_for_that_one_reason() {
-    let mut facts = with_izar(IZAR_S);
+    let mut facts = with_zeta(ZETA_S);
     facts.degradations.insert(Degradation::FeeRecipients(0), "it refused".to_owned());
     facts.nodes[1..].iter_mut().for_each(|node| node.says_unable = true);
 
     let verdict = diagnose(&facts);
     let headline = format!(
-        "Cluster down: this release does not support the Izar fork, which began on {}",
-        utc_minute(IZAR_S)
+        "Cluster down: this release does not support the Zeta fork, which began on {}",
+        utc_minute(ZETA_S)
     );
     assert_eq!(
         (verdict.problems.len(), verdict.state, verdict.is_earning),
@@ -121,7 +121,7 @@ fn after_an_unsupported_fork_the_cluster_is_down_for_that_one_reason() {
 
 #[test]
 fn upgraded_peers_keep_the_cluster_up() {
-    let verdict = diagnose(&with_izar(IZAR_S));
+    let verdict = diagnose(&with_zeta(ZETA_S));
     assert!(verdict.title.starts_with("Your node is not signing: this release"), "{}", verdict.title);
     assert_eq!(verdict.is_earning, None);
 }

@@ -288,7 +288,7 @@ impl Cluster {
             nickname: NICKNAMES[node].to_owned(),
             repaired_slot: observed.attempts.repaired_slot().map(|slot| slot.0),
             started_at_ns: started.0,
-            latest_fork: Some(eth::Fork::LATEST.number()),
+            latest_fork: Some(eth::Fork::Heze.number()),
             ability: Some(own_ability(&self.facts(node, observed))),
             is_able: observed.is_able(
                 self.clock(node),

@@ -417,7 +417,10 @@ impl Engine {
         let Some(content) = self.decision(duty) else { return };
         match self.check_without_beacon_node(duty, content) {
             Ok(()) if duty.kind.is_slashable() => self.request_permit(duty, out),
-            Ok(()) => self.respond_to_held_requests(duty, out),
+            Ok(()) => {
+                self.respond_to_held_requests(duty, out);
+                self.sign_decision(duty, out);
+            }
             Err(reason) => {
                 let refused = EngineEvent::ValueRefused { duty, round, leader, reason, rejection: None };
                 out.push(Output::Event(refused));

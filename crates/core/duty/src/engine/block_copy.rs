@@ -2,7 +2,7 @@
 //!
 //! The cluster signs a blinded block, and only the node that built it has the payload. That node cannot detect a failed publication,
 //! because a beacon node that has lost its peers still accepts blocks. So if the block does not appear on chain, the other nodes request
-//! the full block, and one of them publishes it.
+//! the full block, and one of them publishes it. From Izar on, the same goes for the block's attestations.
 
 use std::sync::Arc;
 
@@ -10,7 +10,6 @@ use eth::{Proposal, Root, Slot};
 use qbft::{PeerIndex, Time};
 
 use super::Engine;
-use crate::held_payload::needs_payload;
 use crate::state::PlannedStep;
 use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To};
 
@@ -69,12 +68,13 @@ impl Engine {
         let duty = Duty::new(slot, DutyKind::Proposer);
         let needed = qbft::faults(self.config.peers) + 1;
         let Some(blocks) = self.duties.get_mut(&duty).map(|state| &mut state.whole_blocks) else { return };
-        let is_requested_for =
-            |own: &&Arc<Proposal>| own.block_root() == root && own.own_payload_root().is_none();
+        let is_requested_for = |own: &&Arc<Proposal>| {
+            own.block_root() == root && (own.own_payload_root().is_none() || !own.fork().has_bls())
+        };
         let Some(own) = blocks.own.as_ref().filter(is_requested_for) else { return };
         let is_new_requester = blocks.requesters.insert(from);
         if is_new_requester && blocks.requesters.len() == needed {
-            let message = PeerMessage::WholeBlock(Arc::clone(own));
+            let message = PeerMessage::WholeBlock(Arc::new(Proposal::clone(own).without_payload()));
             out.push(Output::SendMessage { to: To::Peer(from), message });
             out.push(Output::Event(EngineEvent::BlockCopied { duty, to: from }));
         }
@@ -96,6 +96,10 @@ impl Engine {
             return;
         }
         let Some(decided) = self.unseen_block(duty) else { return };
+        if decided.lacks_attestations() && decided.block_root() == block.block_root() {
+            self.duties.state(duty).whole_blocks.copy = Some(block);
+            return self.publish_keepers_block(duty, out);
+        }
         if !decided.is_blinded_form_of(&block) {
             return out.push(Output::Event(EngineEvent::Fault {
                 peer: from,
@@ -113,17 +117,17 @@ impl Engine {
     /// it may have failed to publish it, so this node may have to fetch the full block and do so.
     ///
     /// Returns `None` if there is nothing to fetch: this node already has the payload, an external builder holds it, or the fork is Gloas
-    /// or later.
+    /// or Heze.
     fn unseen_block(&self, duty: Duty) -> Option<&Arc<Proposal>> {
         let state = self.duties.get(&duty)?;
         let block = self.decided_block(duty)?;
         let root = block.block_root();
-        let (assignment, _) =
-            self.view().complete(duty.slot, duty.kind).find(|(_, one)| one.signed.root() == root)?;
-        let is_seen = state.signatures.is_published(assignment) || self.heads.announced(root).is_some();
-        if !needs_payload(block) || self.has_decided_payload(duty) || is_seen {
-            return None;
-        }
-        Some(block)
+        let combined = self.view().complete(duty.slot, duty.kind).find(|(_, one)| one.signed.root() == root);
+        let by_keepers =
+            state.keepers.iter().find(|(_, signing)| signing.is_signed).map(|(key, _)| (*key).into());
+        let assignment = combined.map(|(assignment, _)| *assignment).or(by_keepers)?;
+
+        let is_seen = state.is_published(&assignment) || self.heads.announced(root).is_some();
+        (state.whole_blocks.lacks_part_of(block) && !is_seen).then_some(block)
     }
 }

@@ -36,6 +36,7 @@ impl Engine {
         self.guards.search.hurry(self.slot_at(self.now));
         if let Some((check, attesters)) =
             self.guards.doppelganger.as_mut().zip(self.schedule.attesters_in(epoch))
+            && self.window.spec().fork_at(epoch).has_bls()
         {
             check.note_attesters(&attesters.collect());
         }
@@ -53,6 +54,9 @@ impl Engine {
         let first = spec.first_slot(epoch).0;
         let slots = first.max(self.slot_at(self.now).0)..first.saturating_add(spec.slots_per_epoch);
         self.subscribe_aggregators(slots.map(Slot), |_| true, out);
+        if self.is_agreeing(Duty::new(self.slot_at(self.now), DutyKind::Proposer)) {
+            self.request_reveal(self.slot_at(self.now), out);
+        }
         self.retry_block_requests(out);
         self.refuse_foreign_requests(out);
     }
@@ -103,6 +107,7 @@ impl Engine {
                 // Proposer preferences are due before the slot. Late ones are of no use, but the operator should learn of the miss.
                 let preferences = Duty::new(duty.slot, DutyKind::ProposerPreferences);
                 self.expect_assignments(preferences, self.assignments(preferences), out);
+                self.request_reveal(duty.slot, out);
                 self.begin_agreement(duty, out);
             }
             _ => self.begin_agreement(duty, out),

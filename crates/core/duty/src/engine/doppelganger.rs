@@ -97,7 +97,14 @@ impl Engine {
         let mut validators = BTreeSet::new();
         let on_duty: Vec<GroupKey> =
             self.schedule.attesters_in(self.current_epoch()).into_iter().flatten().copied().collect();
+        let may_rest = !self.window.spec().fork_at(epoch).has_bls();
+        let attesters =
+            may_rest.then(|| self.schedule.attesters_in(epoch).into_iter().flatten().copied().collect());
+
         self.update_check(DoppelgangerEnd::Quiet, out, |check| {
+            if let Some(attesters) = &attesters {
+                check.skip_resting(attesters);
+            }
             validators = check.assess(liveness.as_ref(), on_duty.into_iter());
         });
         if !validators.is_empty() {

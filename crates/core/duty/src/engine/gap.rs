@@ -9,6 +9,9 @@ use crate::{
     Balances, DoppelgangerEnd, Duty, DutyKind, EngineEvent, Output, Partial, SearchResult, Sighting, Verify,
 };
 
+/// How long an attestation may wait for a block. From Izar on, a block has few places for validators outside the core.
+const INCLUSION_SLOTS: u64 = 3;
+
 impl Engine {
     pub(super) fn advance_gap_check(&mut self, out: &mut Vec<Output>) {
         let Some(gap) = &self.guards.gap else { return };
@@ -34,7 +37,15 @@ impl Engine {
             return;
         }
 
-        let is_for_gap = self.gap_check_needs_search() && self.upcoming_attesters().next().is_some();
+        let previous = Epoch(self.current_epoch().0.saturating_sub(1));
+        let may_have_attested = !self.window.spec().has_bls(slot)
+            && self.schedule.attesters_in(previous).is_none_or(|keys| keys.len() > 0);
+        let has_attesters = may_have_attested || self.upcoming_attesters().next().is_some();
+        if let Some(gap) = &mut self.guards.gap {
+            gap.is_search_idle = !has_attesters;
+        }
+
+        let is_for_gap = self.gap_check_needs_search() && has_attesters;
         let is_for_doppelgangers = self.doppelganger_check_needs_search();
         if !is_for_gap && !is_for_doppelgangers {
             return self.guards.search.stop();
@@ -70,8 +81,31 @@ impl Engine {
         if let Some(gap) = &mut self.guards.gap {
             gap.note_search(result.is_some(), is_current);
         }
-        for attestation in result.into_iter().flat_map(|result| result.attestations) {
+
+        let Some(SearchResult { head_slot, attestations, first_duty, .. }) = result else { return };
+        for attestation in attestations {
             self.handle_sighting(Sighting::Attestation(attestation), out);
+        }
+
+        let epoch = self.current_epoch();
+        let has_covered_duty = is_current
+            && first_duty.is_some_and(|slot| slot.0.saturating_add(INCLUSION_SLOTS) <= head_slot.0);
+        if has_covered_duty && self.guards.gap.as_mut().is_some_and(|gap| gap.note_searched_duty(epoch)) {
+            out.push(Output::StoreWatched(epoch));
+        }
+    }
+
+    /// Runs in each slot. From Izar on, an epoch in which no validator attests adds nothing to a gap.
+    pub(super) fn note_epoch_without_attesters(&mut self, out: &mut Vec<Output>) {
+        let (epoch, slot) = (self.current_epoch(), self.slot_at(self.now));
+        let is_resting = !self.window.spec().has_bls(slot)
+            && self.schedule.knows_validators()
+            && self.schedule.attesters_in(epoch).is_some_and(|keys| keys.len() == 0);
+
+        if is_resting && self.guards.rested_in.replace(epoch) != Some(epoch) {
+            out.extend(
+                self.guards.gap.as_mut().and_then(|gap| gap.note_resting(epoch)).map(Output::StoreWatched),
+            );
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! 1. [`request_permit`](Engine::request_permit): before asking the slashing DB for permission to sign the decided value. No other code
 //!    asks for that permission.
-//! 2. [`admit_signature`](Engine::admit_signature): when the validator client submits a signature.
+//! 2. [`admit_signature`](Engine::admit_signature): when the validator client submits a signature, or before the keeper is asked for one.
 //! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
 
 use std::collections::BTreeSet;
@@ -154,6 +154,7 @@ impl Engine {
         status.add_refused(unchecked);
         self.duties.state(duty).phase = Phase::Decided(status);
         self.respond_to_held_requests(duty, out);
+        self.sign_decision(duty, out);
     }
 
     /// Checks whether this node may release the validator client's partial signature of `signing_root`. The signature itself is not

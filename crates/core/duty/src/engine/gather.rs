@@ -17,7 +17,7 @@ impl Engine {
     pub(super) fn handle_peer_partials(&mut self, from: PeerIndex, set: PartialSet, out: &mut Vec<Output>) {
         let duty = set.duty;
         let is_known = usize::from(from.0) < self.config.peers;
-        if !is_known || !duty.kind.is_signed() {
+        if !is_known || !duty.kind.is_signed() || !self.has_bls(duty) {
             return;
         }
         if !self.window.admits(duty, self.now) {
@@ -137,12 +137,7 @@ impl Engine {
             if duty.kind == DutyKind::Exit {
                 out.push(Output::Event(EngineEvent::ExitSigned(*key, partial.share, duty)));
             }
-            if let Some(highest) = rollback::watermark_of(&partial.signed) {
-                self.guards.rollback.note_sent(*key, highest);
-                if let Some((gap, vote)) = self.guards.gap.as_mut().zip(highest.vote) {
-                    gap.note_attested(vote.target);
-                }
-            }
+            self.note_own_signature(*key, &partial.signed);
         }
         let head = match new.first() {
             Some((_, partial)) if duty.kind == DutyKind::SyncMessage => Some(partial.signed.root()),

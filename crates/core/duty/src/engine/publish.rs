@@ -105,6 +105,7 @@ impl Engine {
         self.duties.state(duty).lacks_envelope =
             !self.has_decided_payload(Duty::new(duty.slot, DutyKind::Proposer));
         self.expect_assignments(duty, assignments, out);
+        self.sign_payload(duty.slot, out);
         let complete: Vec<(Assignment, Complete)> = self
             .view()
             .complete(duty.slot, duty.kind)
@@ -127,7 +128,7 @@ impl Engine {
         }
         for assignment in assignments {
             if let Some(state) = self.duties.get_mut(&duty) {
-                state.signatures.publish(assignment);
+                state.note_published(assignment);
             }
             self.mark_done(duty, *assignment, out);
         }

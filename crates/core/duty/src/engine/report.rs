@@ -29,6 +29,13 @@ impl Engine {
             } else {
                 miss_cause(duty, Some(assignment), Some(state), self.progress(duty, state, assignment))
             };
+            let cause = match cause.reason {
+                Reason::ValidatorClientSilent | Reason::RandaoIncomplete if !self.has_bls(duty) => {
+                    let refusal = state.keepers.get(&assignment.key).and_then(|signing| signing.refusal);
+                    refusal.unwrap_or(Reason::PqKeyUnavailable).into()
+                }
+                _ => cause,
+            };
             missed.insert(cause.reason);
             out.push(self.duty_report(duty, state, *assignment, Some(cause)));
         }
@@ -43,7 +50,7 @@ impl Engine {
         for (assignment, done) in state.expected() {
             tally.expected += 1;
             tally.done += usize::from(done);
-            for share in state.signatures.shares(assignment) {
+            for share in state.signers(assignment) {
                 if let Some(count) = tally.partials.get_mut(usize::from(share.number()) - 1) {
                     *count += 1;
                 }
@@ -59,7 +66,7 @@ impl Engine {
         assignment: Assignment,
         cause: Option<MissCause<'_>>,
     ) -> Output {
-        let participants = state.signatures.shares(&assignment);
+        let participants = state.signers(&assignment);
         let is_late = |peer: &PeerIndex| state.late_peers(assignment).any(|late| late == *peer);
         let is_absent = |peer: &PeerIndex| !participants.contains(&share_of(*peer)) && !is_late(peer);
         let absent = (0..self.config.peers).filter_map(|peer| u8::try_from(peer).ok().map(PeerIndex));
@@ -77,10 +84,10 @@ impl Engine {
     }
 
     fn progress(&self, duty: Duty, state: &DutyState, assignment: &Assignment) -> Progress {
-        let participants = state.signatures.shares(assignment);
+        let participants = state.signers(assignment);
         Progress {
             own_partial: participants.contains(&self.my_share()),
-            complete: state.signatures.signature(assignment).is_some(),
+            complete: state.is_signed(assignment),
             randao_incomplete: randao_reveal(self.view(), duty.slot, &assignment.key).is_none(),
             duties_known: self.schedule.knows(&self.window, duty),
             duties_from_lagging_node: self.schedule.is_from_lagging_node(&self.window, duty),

@@ -60,6 +60,9 @@ impl Engine {
 
     fn check_requested_duty(&self, duty: Duty) -> Result<(), Reason> {
         self.window.check(duty, self.now)?;
+        if !self.has_bls(duty) {
+            return Err(Reason::BlsEnded);
+        }
         let nobody = steps(duty.kind).has_no_validator(self.view(), duty.slot);
         if nobody { Err(Reason::NotOurDuty) } else { Ok(()) }
     }

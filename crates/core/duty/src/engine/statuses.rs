@@ -54,7 +54,7 @@ impl Engine {
                 self.join_agreement(duty, out);
                 self.step_consensus(duty, qbft::Input::Skip { from, round }, out);
             }
-            PeerMessage::Skip { .. } => {}
+            PeerMessage::Skip { .. } | PeerMessage::Keeper { .. } => {}
             PeerMessage::ValueRequest { duty, hash } => self.handle_value_request(from, duty, hash, out),
             PeerMessage::Value { duty, value } => self.handle_peer_value(duty, value, out),
             PeerMessage::Payload(block) => self.handle_peer_payload(from, block, out),

@@ -100,6 +100,9 @@ impl Engine {
             }
             checked => checked?,
         }
+        if !self.has_bls(duty) {
+            return Err(Reason::BlsEnded);
+        }
         let signing_root = roots.of(&signed);
         self.admit_signature(duty, &key, signing_root)?;
         match self.signature_status(duty, &signed.assignment(key), signing_root, &signature) {

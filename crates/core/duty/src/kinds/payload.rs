@@ -61,7 +61,7 @@ fn decided<'a>(view: View<'a>, slot: Slot) -> Option<(&'a GroupKey, &'a Arc<Prop
 }
 
 /// Returns the slot's decided block with its payload, once the payload has arrived.
-fn whole<'a>(view: View<'a>, slot: Slot) -> Option<&'a Arc<Proposal>> {
+pub(crate) fn whole<'a>(view: View<'a>, slot: Slot) -> Option<&'a Arc<Proposal>> {
     view.duties.get(&Duty::new(slot, DutyKind::Proposer))?.whole_blocks.whole_of(decided(view, slot)?.1)
 }
 

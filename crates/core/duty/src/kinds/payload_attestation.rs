@@ -17,7 +17,9 @@ pub(super) struct PayloadAttestation;
 
 impl Steps for PayloadAttestation {
     fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
+        // From Izar on, a vote is expected only once the keepers have spared a leaf for it.
         view.payload_committee(slot)
+            .filter(|_| view.fork(slot).has_bls())
             .into_iter()
             .flat_map(BTreeMap::keys)
             .copied()

@@ -2,7 +2,7 @@
 //! the same chain and cluster files sign the same message.
 
 use cluster::GroupKey;
-use eth::{Fork, SignedProposerPreferences, Slot};
+use eth::{Fork, ProposerPreferences, SignedProposerPreferences, Slot};
 
 use super::{Steps, Submitted, View, together};
 use crate::partials::Complete;
@@ -13,7 +13,9 @@ pub(super) struct Preferences;
 impl Steps for Preferences {
     fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
         match view.proposer(slot) {
-            Some(proposer) if view.fork(slot) >= Fork::Gloas => vec![Assignment::from(proposer.key)],
+            Some(proposer) if (Fork::Gloas..Fork::Izar).contains(&view.fork(slot)) => {
+                vec![Assignment::from(proposer.key)]
+            }
             _ => Vec::new(),
         }
     }
@@ -41,6 +43,13 @@ pub(crate) fn submitted(
     preferences: &SignedProposerPreferences,
 ) -> Result<Submitted, Reason> {
     let SignedProposerPreferences { message, signature } = *preferences;
+    let (duty, key) =
+        (Duty::new(message.proposal_slot, DutyKind::ProposerPreferences), proposer(view, &message)?);
+    Ok(Submitted { duty, key, signed: Signed::ProposerPreferences(message), signature, selection: None })
+}
+
+/// Returns the validator that may sign these preferences.
+pub(crate) fn proposer(view: View<'_>, message: &ProposerPreferences) -> Result<GroupKey, Reason> {
     let key = view.key_of(message.validator_index)?;
     let slot = message.proposal_slot;
     let is_other = view.proposer(slot).is_none_or(|proposer| proposer.key != key);
@@ -53,6 +62,5 @@ pub(crate) fn submitted(
     if !recipients.unwrap_or_default().contains(&message.fee_recipient) {
         return Err(Reason::WrongFeeRecipient);
     }
-    let duty = Duty::new(slot, DutyKind::ProposerPreferences);
-    Ok(Submitted { duty, key, signed: Signed::ProposerPreferences(message), signature, selection: None })
+    Ok(key)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use eth::{Proposal, Root, SignatureBytes, SignedProposal, Slot};
+use eth::{Proposal, Reveal, Root, SignedProposal, Slot};
 
 use super::{Proposed, Steps, Submitted, View};
 use crate::agreement::Agreement;
@@ -34,11 +34,7 @@ impl Steps for Proposer {
     fn missing(&self, view: View<'_>, slot: Slot, _assignment: Option<&Assignment>) -> Option<Reason> {
         let state = view.duties.get(&Duty::new(slot, DutyKind::Proposer))?;
         let Content::Proposer { proposal, .. } = state.decision()? else { return None };
-        if needs_payload(proposal) && state.whole_blocks.whole_of(proposal).is_none() {
-            Some(Reason::LeaderDidNotPublish)
-        } else {
-            None
-        }
+        state.whole_blocks.lacks_part_of(proposal).then_some(Reason::LeaderDidNotPublish)
     }
 
     fn fetch(&self, view: View<'_>, slot: Slot) -> Option<Fetch> {
@@ -171,9 +167,17 @@ fn is_head_old(view: View<'_>, slot: Slot) -> bool {
 }
 
 /// Returns the RANDAO reveal of validator `key` for its block in `slot`. `None` until the nodes' partial signatures of the reveal have been
-/// combined.
-pub(crate) fn randao_reveal(view: View<'_>, slot: Slot, key: &GroupKey) -> Option<SignatureBytes> {
-    view.duties.signature(Duty::new(slot, DutyKind::Randao), &Assignment::from(*key))
+/// combined, or from Izar on until the keeper has supplied it.
+pub(crate) fn randao_reveal(view: View<'_>, slot: Slot, key: &GroupKey) -> Option<Reveal> {
+    if view.fork(slot).has_bls() {
+        return view
+            .duties
+            .signature(Duty::new(slot, DutyKind::Randao), &Assignment::from(*key))
+            .map(Reveal::Signature);
+    }
+
+    let (proposer, root) = view.duties.get(&Duty::new(slot, DutyKind::Proposer))?.reveal?;
+    (proposer == *key).then_some(Reveal::VrfProof(root))
 }
 
 pub(crate) fn submitted(view: View<'_>, block: &SignedProposal) -> Result<Submitted, Reason> {

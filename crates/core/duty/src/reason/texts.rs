@@ -64,6 +64,26 @@ impl Reason {
                 "The slot belongs to a fork that this release does not support",
                 "Upgrade Phalanx."
             ),
+            Reason::BlsEnded => entry!(
+                "bls_ended",
+                "The chain takes no BLS signatures since the Izar fork",
+                "Stop the validator client, since the node signs by itself. To exit, run `phalanx validators exit`."
+            ),
+            Reason::NoFreeLeaf => entry!(
+                "no_free_leaf",
+                "The validator's post-quantum key had no free signature",
+                "This is normal after a crash. If it repeats, `phalanx pq-keys` shows whether the key is too small or used up."
+            ),
+            Reason::PqKeyUnavailable => entry!(
+                "pq_key_unavailable",
+                "This node could not use the validator's post-quantum key",
+                "Run `phalanx pq-keys`, and check the log for disk errors."
+            ),
+            Reason::AwaitsDuty => entry!(
+                "awaits_duty",
+                "After an outage, the node let this duty pass to see whether somebody else signs",
+                "No action needed: it signs again after the cluster's next attestation duty."
+            ),
             Reason::BeaconNodeSilent => entry!(
                 "beacon_node_silent",
                 "The beacon node did not provide the duty data",

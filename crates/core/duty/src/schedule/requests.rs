@@ -76,7 +76,8 @@ impl Schedule {
             .epochs
             .get(&next)
             .is_none_or(|resolved| self.needs_resolving(resolved, slot) || self.is_unwatched(resolved, slot));
-        if !is_missing {
+        // Izar draws its first epoch's duties at the fork, so an earlier response would be wrong.
+        if !is_missing || window.spec().fork_epoch(eth::Fork::Izar) == Some(next) {
             return None;
         }
 

@@ -1,7 +1,7 @@
 //! Validates a leader's block before this node sends PREPARE: checks the block itself, and compares it with the local beacon node's view.
 
 use cluster::GroupKey;
-use eth::{Address, Fork, Hash32, Proposal, Root, SignatureBytes, Slot};
+use eth::{Address, Fork, Hash32, Proposal, Root, Slot};
 
 use super::Validity;
 use crate::{BlockPosition, BlockStatus, FetchInfo, HeadPayload, ProposerSlot, Reason};
@@ -24,7 +24,7 @@ pub(crate) struct ProposerView<'a> {
     /// The slot's proposer, or `None` if not known yet.
     pub(crate) proposer: Option<&'a ProposerSlot>,
     /// The complete RANDAO reveal, or `None` until it has been combined.
-    pub(crate) randao_reveal: Option<SignatureBytes>,
+    pub(crate) randao_reveal: Option<eth::Reveal>,
     /// The status of the block's parent in the local beacon node, or `None` until the beacon node has responded.
     pub(crate) parent: Option<BlockStatus>,
     /// How many blocks the proposed block would orphan: those in the local beacon node's chain after its parent and before its slot. Zero

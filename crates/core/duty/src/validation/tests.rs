@@ -347,7 +347,7 @@ fn proposer_view(duty: &ProposerSlot) -> ProposerView<'_> {
         slot: SLOT,
         fork: Fork::Fulu,
         proposer: Some(duty),
-        randao_reveal: Some(REVEAL),
+        randao_reveal: Some(REVEAL.into()),
         parent: KNOWN,
         fee_recipients: &[FEES],
         takes_builders: true,

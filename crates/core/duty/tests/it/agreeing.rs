@@ -356,7 +356,7 @@ fn a_block_is_requested_when_it_is_time_and_its_reveal_is_complete() {
     let begun = node.at(12, 0);
     let [(duty, Fetch::Block { key, randao_reveal, .. })] = begun.fetched()[..] else { panic!("{begun:?}") };
     assert_eq!((duty, *key), (proposing(12), proposer));
-    assert_eq!(*randao_reveal, group_sign(&proposer, reveal.signing_root(&node.spec)));
+    assert_eq!(*randao_reveal, group_sign(&proposer, reveal.signing_root(&node.spec)).into());
 }
 
 /// A block of slot 12, where validator 3 proposes, with its complete RANDAO reveal.

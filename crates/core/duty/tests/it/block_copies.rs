@@ -57,7 +57,7 @@ fn a_block_is_published_although_the_beacon_node_that_built_it_has_died() {
 
 #[test]
 fn blocks_that_appear_and_those_of_gloas_are_never_requested() {
-    for forks in [LocalForks::FULU, LocalForks::LATEST] {
+    for forks in [LocalForks::FULU, LocalForks::HEZE] {
         let mut world = running(Settings { forks, ..homes(4) }, 0);
         world.run_until_slot(6);
         assert_eq!(requests_and_copies(&world), (0, 0));
@@ -93,7 +93,12 @@ fn signed_at(ms: i64) -> (Node, Arc<Proposal>) {
     let (_, blinded, signed) = built();
     let Content::Proposer { key, proposal } = &blinded.content else { panic!("{blinded:?}") };
     let mut node = fast_node(Fork::Fulu, (DUTY.slot.0, ms));
-    let whole = node.chain.block(DUTY.slot, proposal.randao_reveal(), proposal.parent_root(), FEE_RECIPIENT);
+    let whole = node.chain.block(
+        DUTY.slot,
+        proposal.randao_reveal().signature().expect("a BLS reveal"),
+        proposal.parent_root(),
+        FEE_RECIPIENT,
+    );
     let (proposal, whole) = block_to_propose(whole, true);
     node.decided(DUTY, &value(Content::Proposer { key: *key, proposal }));
     assert_eq!(published(&node.completed(DUTY, *key, &signed)), [false; 0]);

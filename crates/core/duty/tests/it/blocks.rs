@@ -15,7 +15,7 @@ use crate::node::{Node, said};
 const SLOT: u64 = 4;
 
 fn world(nodes: usize, is_gloas: bool, takes_builders: bool) -> World {
-    let forks = if is_gloas { LocalForks::LATEST } else { LocalForks::FULU };
+    let forks = if is_gloas { LocalForks::HEZE } else { LocalForks::FULU };
     let settings = Settings { nodes, forks, takes_builders, sync_members: 0, ..Settings::default() };
     let mut world = World::new(settings);
     world.run_until_slot(SLOT);
@@ -227,7 +227,12 @@ fn an_announced_head_that_may_be_outdated_is_queried() {
         let duty::Content::Proposer { key, proposal } = empty.content else { panic!("it is a block") };
         let head = node.chain.head(Slot(head), &Beacon::default());
         node.step(sim::world::head_event(head));
-        let block = node.chain.block(duty.slot, proposal.randao_reveal(), head.root, FEE_RECIPIENT);
+        let block = node.chain.block(
+            duty.slot,
+            proposal.randao_reveal().signature().expect("a BLS reveal"),
+            head.root,
+            FEE_RECIPIENT,
+        );
         let outputs = node.proposed(duty, 2, &value(duty::Content::Proposer { key, proposal: block.into() }));
         assert_eq!(
             (outputs.checked_blocks().len(), outputs.consulted().len()),

@@ -68,7 +68,7 @@ const SLOTS: std::ops::Range<u64> = 1..5;
 
 fn check(disagreement: &Disagreement, is_gloas: bool, sides: [usize; 4]) {
     let what = format!("{}, Gloas: {is_gloas}, sides {sides:?}", disagreement.name);
-    let forks = if is_gloas { LocalForks::LATEST } else { LocalForks::FULU };
+    let forks = if is_gloas { LocalForks::HEZE } else { LocalForks::FULU };
     let mut world =
         World::new(Settings { propose_every: 1, committee_length: 31, forks, ..Settings::default() });
     (0..4).for_each(|node| disagreement.sides[sides[node]](&mut world.nodes[node].beacon));

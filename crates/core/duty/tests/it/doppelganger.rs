@@ -53,6 +53,7 @@ fn search(node: &mut Node, epoch: u64, on_chain: &[u8]) -> Outputs {
     let validators = on_chain.iter().copied().map(validator_index).collect();
     let attestations = vec![IncludedAttestation { included_in: head_slot, data, validators }];
     node.step(Input::BlocksSearched(Some(SearchResult {
+        first_duty: None,
         since: data.slot,
         head: Root::ZERO,
         head_slot,
@@ -207,8 +208,13 @@ fn an_attestation_that_is_false_or_early_or_may_be_the_clusters_own_bars_nothing
 
 #[test]
 fn no_epoch_is_quiet_unless_its_blocks_were_searched_up_to_its_end() {
-    let stuck =
-        SearchResult { since: Slot(8), head: Root::ZERO, head_slot: Slot(15), attestations: Vec::new() };
+    let stuck = SearchResult {
+        first_duty: None,
+        since: Slot(8),
+        head: Root::ZERO,
+        head_slot: Slot(15),
+        attestations: Vec::new(),
+    };
     for (mut node, result) in [(checking(), None), (restored(), None), (checking(), Some(stuck))] {
         for slot in 10..80 {
             let mut outputs = node.at(slot, 0);
@@ -233,6 +239,7 @@ fn an_empty_slot_of_the_cluster_does_not_complete_the_search_of_the_epoch_before
     let mut is_assessed_after = |slot, head_slot| {
         let mut outputs = node.at(slot, 0);
         let result = SearchResult {
+            first_duty: None,
             since: Slot(8),
             head: Root::ZERO,
             head_slot: Slot(head_slot),

@@ -28,7 +28,7 @@ fn led_by_liar() -> Duty {
 #[test]
 fn false_skips_statuses_and_requests_cost_no_duty_and_no_round_of_an_attestation() {
     for liar in [Liar::Skipper, Liar::FalseStatus, Liar::RequestFlooder] {
-        let world = with_liar(liar, LocalForks::LATEST);
+        let world = with_liar(liar, LocalForks::HEZE);
         for slot in SLOTS {
             assert_eq!(world.decided_in(1, attesting(slot)), Some(1), "{liar:?}");
             assert!(
@@ -46,7 +46,7 @@ fn false_skips_statuses_and_requests_cost_no_duty_and_no_round_of_an_attestation
 
 #[test]
 fn a_peer_that_floods_requests_gets_three_copies_and_is_named_once_for_a_value() {
-    let world = with_liar(Liar::RequestFlooder, LocalForks::LATEST);
+    let world = with_liar(Liar::RequestFlooder, LocalForks::HEZE);
     let copies = world.nodes[1].messages.iter().filter(|(to, message)| {
         *to == To::Peer(index(LIAR))
             && matches!(message, PeerMessage::Value { duty, .. } if *duty == proposing(2))
@@ -59,7 +59,7 @@ fn a_peer_that_floods_requests_gets_three_copies_and_is_named_once_for_a_value()
 
 #[test]
 fn a_leader_that_withholds_its_block_is_named_and_loses_its_round() {
-    let (world, duty) = (with_liar(Liar::Withholder, LocalForks::LATEST), led_by_liar());
+    let (world, duty) = (with_liar(Liar::Withholder, LocalForks::HEZE), led_by_liar());
     assert_eq!(world.builder_of(duty.slot), Some(leader(duty, 2, 4)));
     assert!(completed_ms(&world, 1, duty) <= 1_000, "{} ms", completed_ms(&world, 1, duty));
     assert_eq!(SLOTS.map(|slot| world.decided_in(1, attesting(slot))).collect::<Vec<_>>(), [Some(1); 4]);
@@ -72,7 +72,7 @@ fn a_leader_that_withholds_its_block_is_named_and_loses_its_round() {
 
 #[test]
 fn a_payload_that_pays_the_leader_is_not_signed_and_its_sender_is_named() {
-    let (world, stolen) = (with_liar(Liar::FalsePayload, LocalForks::LATEST), led_by_liar().slot.0);
+    let (world, stolen) = (with_liar(Liar::FalsePayload, LocalForks::HEZE), led_by_liar().slot.0);
     for slot in SLOTS {
         let payload = of_kind(slot, DutyKind::Payload);
         assert!((1..4).all(|node| world.has_signed(node, payload) == (slot != stolen)), "slot {slot}");

@@ -98,7 +98,7 @@ fn crash_after_commit(world: &mut World, builder: usize) {
 
 #[test]
 fn a_builder_that_fails_after_its_commit_is_given_as_the_reason() {
-    for (forks, kind) in [(LocalForks::FULU, DutyKind::Proposer), (LocalForks::LATEST, DutyKind::Payload)] {
+    for (forks, kind) in [(LocalForks::FULU, DutyKind::Proposer), (LocalForks::HEZE, DutyKind::Payload)] {
         let (mut world, builder) = (running(Settings { forks, ..homes(4) }, 0), leader(proposing(2), 1, 4));
         crash_after_commit(&mut world, builder);
         world.run_until_slot(5);
@@ -109,7 +109,7 @@ fn a_builder_that_fails_after_its_commit_is_given_as_the_reason() {
 #[test]
 #[ignore = "takes over five seconds"]
 fn a_builder_that_is_stopped_at_any_moment_loses_neither_its_block_nor_its_payload() {
-    for (forks, kind) in [(LocalForks::FULU, DutyKind::Proposer), (LocalForks::LATEST, DutyKind::Payload)] {
+    for (forks, kind) in [(LocalForks::FULU, DutyKind::Proposer), (LocalForks::HEZE, DutyKind::Payload)] {
         for ms in (-200..1_200).step_by(100) {
             let (mut world, builder) =
                 (running(Settings { forks, ..homes(4) }, 0), leader(proposing(2), 1, 4));
@@ -195,7 +195,7 @@ fn with_wrong_duties(forks: LocalForks, behind_ms: i64) -> World {
 #[ignore = "takes over five seconds"]
 fn a_block_is_expected_once_and_reported_for_its_true_proposer() {
     // A node whose clock is behind has all that its peers sent when it begins the proposal.
-    for (forks, behind_ms) in [(LocalForks::FULU, 0), (LocalForks::LATEST, 0), (LocalForks::FULU, 3_000)] {
+    for (forks, behind_ms) in [(LocalForks::FULU, 0), (LocalForks::HEZE, 0), (LocalForks::FULU, 3_000)] {
         let (world, duty) = (with_wrong_duties(forks, behind_ms), proposing(26));
         let proposer = world.chain.proposer(duty.slot).expect("one proposes in every slot").key;
         let (mut expected, mut outcomes) = (0, Vec::new());
@@ -215,7 +215,7 @@ fn a_block_is_expected_once_and_reported_for_its_true_proposer() {
 
 #[test]
 fn what_only_a_stalled_beacon_node_has_given_to_a_validator_is_neither_done_nor_the_fault_of_peers() {
-    let world = with_wrong_duties(LocalForks::LATEST, 0);
+    let world = with_wrong_duties(LocalForks::HEZE, 0);
     for kind in [DutyKind::ProposerPreferences, DutyKind::PayloadAttestation] {
         let missed = world.nodes[0].events.iter().filter_map(|(_, event)| match event {
             EngineEvent::Over(report) if report.duty.kind == kind && report.duty.slot >= Slot(16) => {
@@ -230,7 +230,7 @@ fn what_only_a_stalled_beacon_node_has_given_to_a_validator_is_neither_done_nor_
 #[test]
 fn a_blinded_block_with_another_fee_recipient_is_refused_also_where_builders_are_taken() {
     for (takes_builders, forks) in
-        [(false, LocalForks::FULU), (true, LocalForks::FULU), (true, LocalForks::LATEST)]
+        [(false, LocalForks::FULU), (true, LocalForks::FULU), (true, LocalForks::HEZE)]
     {
         let (mut world, duty) = (running(Settings { takes_builders, forks, ..homes(4) }, 0), proposing(2));
         let [first, second, third] = [1, 2, 3].map(|round| leader(duty, round, 4));

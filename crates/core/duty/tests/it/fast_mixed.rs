@@ -20,7 +20,7 @@ fn quick(change: impl FnOnce(&mut Settings)) -> Settings {
 fn a_rolling_upgrade_and_downgrade_miss_no_duty() {
     let moments = [0, 100, 200, 280, 360, 2_100, 2_200, 4_000, 8_050, 10_500, 11_900];
     for (turn, at_ms) in moments.into_iter().enumerate() {
-        let forks = if turn.is_multiple_of(2) { LocalForks::LATEST } else { LocalForks::FULU };
+        let forks = if turn.is_multiple_of(2) { LocalForks::HEZE } else { LocalForks::FULU };
         let mut world =
             World::new(quick(|settings| (settings.old_nodes, settings.forks) = (vec![0, 1, 2, 3], forks)));
         for step in 0..8 {

@@ -63,7 +63,7 @@ fn block_ms(world: &World, duty: Duty) -> i64 {
 #[ignore = "takes over five seconds"]
 fn a_block_with_21_blobs_takes_two_round_trips_whoever_leads() {
     for ((nodes, dead), forks) in
-        CLUSTERS.into_iter().flat_map(|cluster| [(cluster, LocalForks::FULU), (cluster, LocalForks::LATEST)])
+        CLUSTERS.into_iter().flat_map(|cluster| [(cluster, LocalForks::FULU), (cluster, LocalForks::HEZE)])
     {
         let mut world = building(Settings { forks, ..homes(nodes) }, dead, Builds::Blobs(21));
         let slots = 2..2 + nodes as u64;

@@ -36,6 +36,7 @@ pub(crate) fn searched(node: &Node, head: u64, attested: Option<u64>) -> Input {
     };
     let attestations = attested.map(included).into_iter().collect();
     Input::BlocksSearched(Some(SearchResult {
+        first_duty: None,
         since: Slot(72),
         head: Root::ZERO,
         head_slot: Slot(head),
@@ -166,8 +167,13 @@ fn empty_slots_cost_no_block_that_builds_on_the_searched_head() {
 
         let (block, parent) = block_of(&node, slot);
         let root = if is_parent { parent } else { Root([9; 32]) };
-        let result =
-            SearchResult { since: Slot(72), head: root, head_slot: Slot(head), attestations: Vec::new() };
+        let result = SearchResult {
+            first_duty: None,
+            since: Slot(72),
+            head: root,
+            head_slot: Slot(head),
+            attestations: Vec::new(),
+        };
         follow(&mut node, slot, |_| Input::BlocksSearched(Some(result.clone())));
 
         let permits = node.decided(proposing(slot), &block).permits().len();
@@ -180,7 +186,13 @@ fn an_attestation_for_an_old_head_waits_for_the_next_block() {
     let (mut node, _) = returning(None);
     follow(&mut node, 81, |_| Input::BlocksSearched(None));
     let head = crate::node::data(&node.vote(86, 0)).beacon_block_root;
-    let result = SearchResult { since: Slot(72), head, head_slot: Slot(80), attestations: Vec::new() };
+    let result = SearchResult {
+        first_duty: None,
+        since: Slot(72),
+        head,
+        head_slot: Slot(80),
+        attestations: Vec::new(),
+    };
     follow(&mut node, 86, |_| Input::BlocksSearched(Some(result.clone())));
     assert!(!is_permitted(&mut node, 86));
 }

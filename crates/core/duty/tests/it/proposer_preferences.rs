@@ -67,7 +67,7 @@ fn preferences_are_signed_ahead_and_again_after_a_reorganisation() {
 fn preferences_for_a_slot_of_an_unknown_fork_are_refused() {
     for (epoch, expected, sent) in [(1, Err(Reason::UnknownFork), 0), (2, Ok(()), 1)] {
         let newer_fork = Some(NewerFork { epoch: Epoch(epoch), name: "izar".to_owned() });
-        let (mut node, key, preferences) = before_on(Spec { newer_fork, ..spec(Fork::LATEST) });
+        let (mut node, key, preferences) = before_on(Spec { newer_fork, ..spec(Fork::Heze) });
         let own = hand_in(&mut node, &key, preferences);
         assert_eq!((own.received(), own.sent().len()), (vec![expected], sent));
     }

@@ -169,7 +169,7 @@ fn agreed_value(node: &Node, duty: Duty, beacon: &Beacon) -> Option<Value> {
             let reveal = Signed::Randao { epoch: node.spec.epoch_of(slot) }.signing_root(&node.spec);
             Fetch::Block {
                 key,
-                randao_reveal: group_sign(&key, reveal),
+                randao_reveal: group_sign(&key, reveal).into(),
                 from_builders: false,
                 has_old_peer: false,
                 blind: false,

@@ -44,7 +44,8 @@ fn nearly(node: &Node, signed: &Signed) -> Vec<Signed> {
         Signed::Block(block) => {
             let (slot, reveal, parent, fees) =
                 (block.slot(), block.randao_reveal(), block.parent_root(), block.fee_recipient());
-            let blocks = [(SignatureBytes([7; 96]), parent), (reveal, OTHER)];
+            let blocks =
+                [(SignatureBytes([7; 96]), parent), (reveal.signature().expect("a BLS reveal"), OTHER)];
             blocks
                 .map(|(reveal, parent)| Signed::Block(node.chain.block(slot, reveal, parent, fees).into()))
                 .into()

@@ -36,7 +36,7 @@ fn losses(
 ) -> Option<Vec<String>> {
     let mut world = World::new(Settings {
         rules: ConsensusRules::FAST,
-        forks: if is_gloas { LocalForks::LATEST } else { LocalForks::FULU },
+        forks: if is_gloas { LocalForks::HEZE } else { LocalForks::FULU },
         committee_length: 8,
         // Checkpoints are requested by themselves only in a slot without attesters, and headers only of blocks without events.
         validators: if request == BeaconRequest::Checkpoints { 3 } else { 8 },

@@ -106,9 +106,10 @@ fn a_list_of_builders_keeps_its_form() {
 
 #[test]
 fn a_plan_of_post_quantum_keys_keeps_its_form() {
-    let (key, slots) = ("01".repeat(48), r#""vrf_first_slot":7,"vrf_slots":64"#);
+    let (key, slots) = ("01".repeat(48), r#""first_epoch":1,"vrf_first_slot":7,"vrf_slots":64"#);
+    let to = "02".repeat(20);
     let json = format!(
-        r#"{{"pq_keys":{{"dealer":2,"validators":["0x{key}"],"size":"core","leaves":512,{slots}}}}}"#
+        r#"{{"pq_keys":{{"dealer":2,"validators":["0x{key}"],"joining":{{"0x{key}":"0x{to}"}},"size":"core","leaves":512,{slots}}}}}"#
     );
 
     let content: Content = serde_json::from_str(&json).expect("it is read");

@@ -169,7 +169,7 @@ impl<H: Host> Ceremony<H> {
         let mut terms = Vec::new();
         for opening in audit.openings(round)? {
             let batch = stock.read(opening.batch(), &mut self.host)?;
-            audit.write_terms(peer, &opening, &batch, &self.secrets.seeds[key], &mut terms);
+            terms.extend(opening.terms(&batch, &self.secrets.seeds[key], self.record.me).lacked_by(peer));
         }
         Some(terms)
     }

@@ -1,15 +1,10 @@
 //! What a keeper does by itself, one short step at a time. Only a VRF tree takes long.
 
-use std::num::NonZeroUsize;
-
-use eth_xmss_vrf::{KeygenOptions, vrf};
-
 use super::Ceremony;
 use crate::dealer::Dealer;
 use crate::host::Host;
 use crate::messages::KeyReport;
 use crate::record::{Failure, KeyRecord, Outcome, Roots};
-use crate::scheme::VrfRoot;
 use crate::stock::Stock;
 
 /// The batches that one step makes or reads.
@@ -28,7 +23,7 @@ pub enum Pace {
 impl<H: Host> Ceremony<H> {
     pub fn work(&mut self) -> Result<Pace, H::Error> {
         if !self.is_unfinished() {
-            return Ok(if self.scan() { Pace::Slow } else { Pace::Idle });
+            return Ok(if self.restore_vrf_tree()? || self.scan() { Pace::Slow } else { Pace::Idle });
         }
 
         let has_worked = match self.record.is_confirmed {
@@ -101,13 +96,7 @@ impl<H: Host> Ceremony<H> {
 
     fn compute_roots(&mut self) -> Result<bool, H::Error> {
         let Some(key) = self.key_without_roots() else { return Ok(false) };
-        let plan = &self.record.terms.plan;
-
-        // The other cores are for the duties and the beacon node.
-        let options = KeygenOptions::new().with_threads(NonZeroUsize::MIN);
-        let slots = plan.vrf_first_slot..=plan.vrf_first_slot + (plan.vrf_slots - 1);
-        let vrf = vrf::SecretKey::from_seed_with_options(&self.secrets.seeds[key].vrf.0, slots, options);
-        let vrf_root = VrfRoot(vrf.expect("the plan has slots").public_key().to_bytes());
+        let vrf_root = self.compute_vrf_tree(key)?;
 
         self.host.sync(key)?;
         self.record.keys[key].roots =

@@ -10,7 +10,8 @@ use crate::session::{Ephemeral, Session};
 
 #[test]
 fn all_derivations_match_the_model() {
-    let terms = terms(4, 1);
+    let mut terms = terms(4, 1);
+    terms.plan.joining.insert(terms.plan.validators[0], eth::Address([7; 20]));
     let greeting = |byte| Greeting { terms: terms.hash(), offer: vec![byte; 3], answer: None };
     let pairing = Paired(vec![greeting(1), greeting(2)]).hash();
     let parameter = terms.parameter(0, &pairing);
@@ -33,7 +34,7 @@ fn all_derivations_match_the_model() {
     let order = [0, 1, 255].map(|position| shuffle::leaf_at(position, 280_000, &seed).to_be_bytes());
     let session = Session { channel_key: &Secret([3; 32]), requester: 1, responder: 0, topic: b"topic" };
 
-    let computed: [(&str, &[u8]); 12] = [
+    let computed: [(&str, &[u8]); 13] = [
         ("terms", &terms.hash().0),
         ("pairing", &pairing.0),
         ("parameter", &parameter.0),
@@ -46,6 +47,7 @@ fn all_derivations_match_the_model() {
         ("channel", &pairing::channel_key(&Secret([3; 32]), &pairing, [2, 1]).0),
         ("query", &session.derive("query", &[b"offer"]).0),
         ("response", &session.response_key(b"offer", b"capsule", &Secret([4; 32])).0),
+        ("vote", &signing::sample_vote()),
     ];
     let lines =
         String::from_iter(computed.map(|(name, bytes)| format!("{name} {}\n", const_hex::encode(bytes))));

@@ -60,15 +60,20 @@ pub(super) fn encode_aggregate(fork: Fork, ssz: &[u8]) -> Vec<u8> {
     [&fork.number().to_le_bytes()[..], &AGGREGATE_HEADER.to_le_bytes(), ssz].concat()
 }
 
-/// Checks and strips the 12-byte header (the fork number and an offset) before an aggregate, and returns the SSZ bytes. Payload
+/// Checks and strips the 12-byte header (the fork number and an offset) before an aggregate, and returns the SSZ bytes. Signed payload
 /// attestations have the same header, and use this function too.
 pub(super) fn aggregate(bytes: &[u8]) -> Result<&[u8], Reject> {
+    after_header(bytes, fork_of_aggregate)
+}
+
+/// Strips the same header, if `check` accepts its fork number.
+pub(super) fn after_header(bytes: &[u8], check: fn(u64) -> Result<Fork, Reject>) -> Result<&[u8], Reject> {
     let header = bytes.split_first_chunk::<8>().and_then(|(version, rest)| {
         let (offset, ssz) = rest.split_first_chunk::<4>()?;
         Some((u64::from_le_bytes(*version), u32::from_le_bytes(*offset), ssz))
     });
     match header {
-        Some((version, AGGREGATE_HEADER, ssz)) => fork_of_aggregate(version).map(|_| ssz),
+        Some((version, AGGREGATE_HEADER, ssz)) => check(version).map(|_| ssz),
         _ => Err(Reject::Malformed("aggregate header")),
     }
 }

@@ -26,6 +26,11 @@ const BLOCK_REQUEST: u8 = 9;
 const WHOLE_BLOCK: u8 = 10;
 const SLASHED: u8 = 11;
 const EVIDENCE: u8 = 12;
+const KEEPER: u8 = 13;
+
+/// The limit on the keepers' messages in one frame, in bytes. Each counts with [`KEEPER_MESSAGE_OVERHEAD`].
+pub const MAX_KEEPER_BYTES: usize = 64 << 10;
+pub const KEEPER_MESSAGE_OVERHEAD: usize = 32;
 
 // The flags of a status.
 const NEEDS_FULL_BLOCKS: u8 = 1;
@@ -101,7 +106,7 @@ pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
         PeerMessage::Payload(block) => {
             out.push(PAYLOAD);
             put_number(block.fork().number(), &mut out);
-            out.extend_from_slice(block.without_blobs().to_ssz());
+            out.extend_from_slice(block.without_blobs().without_attestations().to_ssz());
         }
         PeerMessage::BlockRequest { slot, root } => {
             out.push(BLOCK_REQUEST);
@@ -112,6 +117,12 @@ pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
             out.push(WHOLE_BLOCK);
             put_number(block.fork().number(), &mut out);
             out.extend_from_slice(block.to_ssz());
+        }
+        PeerMessage::Keeper { duty, messages } => {
+            out.push(KEEPER);
+            put_duty(*duty, &mut out);
+            put_number(messages.len() as u64, &mut out);
+            messages.iter().for_each(|message| put_sized(message, &mut out));
         }
         PeerMessage::SyncHead { slot, head } => {
             out.push(SYNC_HEAD);
@@ -197,7 +208,9 @@ impl Codec {
                 if fork < Fork::Gloas {
                     return Err(Reject::Malformed("payload: its fork has no envelopes"));
                 }
-                PeerMessage::Payload(Proposal::from_ssz(self.spec.preset, fork, false, reader.rest())?.into())
+                PeerMessage::Payload(
+                    Proposal::from_slim_ssz(self.spec.preset, fork, false, reader.rest())?.into(),
+                )
             }
             BLOCK_REQUEST => {
                 PeerMessage::BlockRequest { slot: Slot(reader.number()?), root: Root(reader.array()?) }
@@ -205,9 +218,10 @@ impl Codec {
             WHOLE_BLOCK => {
                 let fork = fork_of_block(reader.number()?)?;
                 PeerMessage::WholeBlock(
-                    Proposal::from_ssz(self.spec.preset, fork, false, reader.rest())?.into(),
+                    Proposal::from_ssz(self.spec.preset, fork, !fork.has_bls(), reader.rest())?.into(),
                 )
             }
+            KEEPER => read_keeper(reader)?,
             SYNC_HEAD => PeerMessage::SyncHead {
                 slot: Slot(reader.number()?),
                 head: SyncHead { root: Root(reader.array()?), slot: reader.optional()?.map(Slot) },
@@ -233,6 +247,24 @@ fn read_duty(reader: &mut Reader<'_>) -> Result<Duty, Reject> {
 fn read_round(reader: &mut Reader<'_>) -> Result<Round, Reject> {
     let round = reader.number()?.cast_signed();
     u64::try_from(round).ok().and_then(Round::new).ok_or(Reject::Round { round, prepared_round: 0 })
+}
+
+fn read_keeper(reader: &mut Reader<'_>) -> Result<PeerMessage, Reject> {
+    // Keepers also sign the duties that need no consensus.
+    let number = reader.byte()?;
+    let kind = DutyKind::from_number(number.into()).ok_or(Reject::DutyType(number.into()))?;
+    let duty = Duty::new(Slot(reader.number()?), kind);
+
+    let (mut messages, mut bytes) = (Vec::new(), 0);
+    for _ in 0..reader.count()? {
+        let message = reader.sized()?;
+        bytes += message.len() + KEEPER_MESSAGE_OVERHEAD;
+        if bytes > MAX_KEEPER_BYTES {
+            return Err(Reject::Malformed("keepers' messages: over 64 KiB"));
+        }
+        messages.push(message.to_vec());
+    }
+    Ok(PeerMessage::Keeper { duty, messages })
 }
 
 fn read_slashed(reader: &mut Reader<'_>) -> Result<PeerMessage, Reject> {

@@ -167,7 +167,7 @@ fn a_report_of_more_than_64_slashed_validators_is_refused() {
     assert_eq!(rejection(&[&[11, 65][..], &[1; 65]].concat()), Reject::TooManyEntries { limit: 64 });
 }
 
-fn small_messages() -> [(PeerMessage, Vec<u8>); 7] {
+fn small_messages() -> [(PeerMessage, Vec<u8>); 9] {
     let evidence = |slot, validator, kind| duty::Evidence {
         slot: Slot(slot),
         validator: eth::ValidatorIndex(validator),
@@ -182,6 +182,8 @@ fn small_messages() -> [(PeerMessage, Vec<u8>); 7] {
         confirmed: [evidence(7, 6, duty::EvidenceKind::ForeignBlock)].into(),
     };
     let (duty, root) = (attester(300), Root([6; 32]));
+    let keeper =
+        |kind| PeerMessage::Keeper { duty: Duty::new(Slot(9), kind), messages: vec![vec![7, 8], vec![]] };
     let head = |slot| PeerMessage::SyncHead { slot: Slot(9), head: SyncHead { root, slot } };
     [
         (PeerMessage::Skip { duty, round: Round::FIRST.next() }, vec![3, 2, 0xac, 0x02, 2]),
@@ -194,6 +196,8 @@ fn small_messages() -> [(PeerMessage, Vec<u8>); 7] {
         (head(None), [&[7, 9][..], &[6; 32], &[0]].concat()),
         (PeerMessage::Slashed([5, 300].map(eth::ValidatorIndex).into()), vec![11, 2, 5, 0xac, 0x02]),
         (PeerMessage::Evidence(report), vec![12, 2, 1, 8, 5, 3, 9, 0xac, 0x02, 1, 2, 7, 6]),
+        (keeper(DutyKind::Attester), vec![13, 2, 9, 2, 2, 7, 8, 0]),
+        (keeper(DutyKind::Payload), vec![13, DutyKind::Payload.number(), 9, 2, 2, 7, 8, 0]),
     ]
 }
 
@@ -217,7 +221,7 @@ fn a_message_that_is_cut_off_is_refused() {
 
 #[test]
 fn unknown_types_duties_without_consensus_and_impossible_rounds_are_refused() {
-    assert_eq!(rejection(&[13, 1, 2]), Reject::FrameType(13));
+    assert_eq!(rejection(&[14, 1, 2]), Reject::FrameType(14));
     assert_eq!(rejection(&[&[12, 17][..], &[1; 52]].concat()), Reject::TooManyEntries { limit: 16 });
     assert_eq!(rejection(&[3, 99, 9, 2]), Reject::DutyType(99));
     assert_eq!(rejection(&[3, 7, 9, 2]), Reject::UnsupportedDuty(DutyKind::Randao));

@@ -94,11 +94,21 @@ pub struct Committee {
 #[derive(Debug, Deserialize)]
 pub struct Attestation {
     data: AttestationData,
-    signature: SignatureBytes,
+    signature: Signatures,
     #[serde(deserialize_with = "hex")]
     aggregation_bits: Vec<u8>,
     #[serde(deserialize_with = "hex")]
     committee_bits: Vec<u8>,
+}
+
+/// The signatures in a block's attestation.
+#[derive(Debug, Deserialize)]
+#[serde(untagged)]
+pub enum Signatures {
+    /// The attesters' aggregate, before Izar.
+    Bls(SignatureBytes),
+    /// One for each attester, ordered by validator index.
+    Xmss(Vec<eth::izar::XmssSignature>),
 }
 
 impl Attestation {
@@ -110,8 +120,8 @@ impl Attestation {
         self.data
     }
 
-    pub fn signature(&self) -> SignatureBytes {
-        self.signature
+    pub fn signature(&self) -> &Signatures {
+        &self.signature
     }
 
     /// Returns the indices of the committees that the attestation covers, in ascending order.
@@ -157,7 +167,10 @@ struct Message {
 #[derive(Debug, Deserialize)]
 struct Body {
     attestations: Vec<Attestation>,
+    /// Izar removes the next two, and the payload attestations.
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     voluntary_exits: Vec<SignedVoluntaryExit>,
+    #[serde(default, deserialize_with = "eth::optional::or_default")]
     sync_aggregate: SyncAggregate,
     #[serde(flatten)]
     payload: Payload,
@@ -170,6 +183,7 @@ struct Body {
 enum Payload {
     Beside {
         signed_execution_payload_bid: SignedBid,
+        #[serde(default, deserialize_with = "eth::optional::or_default")]
         payload_attestations: Vec<PayloadVotes>,
     },
     Inside {
@@ -199,7 +213,7 @@ struct PayloadVotes {
     aggregation_bits: Vec<u8>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 struct SyncAggregate {
     #[serde(deserialize_with = "hex")]
     sync_committee_bits: Vec<u8>,

@@ -103,7 +103,7 @@ impl TryFrom<Signed> for BlockPayment {
 fn read_bid(signed: &serde_json::Value) -> Option<Bid> {
     let bid = Bid::deserialize(signed.get("message")?).ok()?;
     let whole = SignedExecutionPayloadBid::deserialize(signed).ok();
-    Some(Bid { signed: whole.and_then(|whole| whole.of_builder()), ..bid })
+    Some(Bid { signed: whole.and_then(|whole| whole.message.of_builder(whole.signature)), ..bid })
 }
 
 fn quoted<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {

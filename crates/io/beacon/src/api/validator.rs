@@ -32,6 +32,12 @@ pub struct Details {
     /// The first epoch in which the validator is no longer active.
     pub exit_epoch: Option<Epoch>,
     pub withdrawable_epoch: Option<Epoch>,
+    /// The leanXMSS key, from Izar on.
+    pub xmss_key: Option<eth::Bytes40>,
+    /// The root of the VRF tree, from Izar on.
+    pub vrf_root: Option<eth::Bytes40>,
+    /// The most that the validator can stake, in Gwei, from Izar on.
+    pub max_balance: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -84,6 +90,16 @@ pub(crate) struct ValidatorEntry {
 
 #[derive(Deserialize)]
 struct ValidatorRecord {
+    #[serde(default, deserialize_with = "if_valid")]
+    vrf_root: Option<eth::Bytes40>,
+    /// From Izar on, these two replace `withdrawal_credentials`.
+    #[serde(default, deserialize_with = "if_valid")]
+    execution_address: Option<eth::Address>,
+    #[serde(default, deserialize_with = "if_valid")]
+    version: Option<u8>,
+    #[serde(default, deserialize_with = "if_valid")]
+    max_effective_balance: Option<u64>,
+    #[serde(deserialize_with = "PublicKeyBytes::of_any_fork")]
     pubkey: PublicKeyBytes,
     #[serde(default)]
     activation_epoch: Option<Epoch>,
@@ -112,8 +128,18 @@ impl From<ValidatorEntry> for Validator {
         let ValidatorRecord { pubkey, activation_epoch, withdrawal_credentials, effective_balance, .. } =
             validator;
         let scheduled = |epoch: Option<u64>| epoch.map(Epoch).filter(|epoch| *epoch != eth::FAR_FUTURE_EPOCH);
+        let of_address = |address: eth::Address| {
+            let mut credentials = Hash32::ZERO;
+            credentials.0[0] = if validator.version == Some(1) { 1 } else { 2 };
+            credentials.0[12..].copy_from_slice(&address.0);
+            credentials
+        };
+
         let details = Details {
-            withdrawal_credentials,
+            withdrawal_credentials: withdrawal_credentials.or(validator.execution_address.map(of_address)),
+            xmss_key: pubkey.xmss(),
+            vrf_root: validator.vrf_root,
+            max_balance: validator.max_effective_balance,
             effective_balance,
             eligibility_epoch: scheduled(validator.activation_eligibility_epoch),
             exit_epoch: scheduled(validator.exit_epoch),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use eth::{
     Attestation, AttestationData, CommitteeIndex, Container, Fork, Preset, Root, SignedAggregateAndProof,
-    SingleAttestation, Slot,
+    Slot,
 };
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -67,7 +67,7 @@ impl Client {
     pub async fn submit_attestations(
         &self,
         fork: Fork,
-        attestations: &[SingleAttestation],
+        attestations: &[impl serde::Serialize + Sync],
     ) -> Result<(), Error> {
         let path = "/eth/v2/beacon/pool/attestations";
         self.submit_items("submit_attestations", path, Some(fork), attestations).await

@@ -100,7 +100,7 @@ impl Client {
         &self,
         spec: &Spec,
         slot: Slot,
-        randao_reveal: SignatureBytes,
+        randao_reveal: impl std::fmt::Display,
         graffiti: Option<Graffiti>,
         builders: &BuilderConfig,
     ) -> Result<ProducedBlock, Error> {
@@ -162,7 +162,7 @@ impl Client {
     }
 }
 
-fn query(randao_reveal: SignatureBytes, graffiti: Option<Graffiti>) -> String {
+fn query(randao_reveal: impl std::fmt::Display, graffiti: Option<Graffiti>) -> String {
     let graffiti = graffiti.map(|graffiti| format!("&graffiti={graffiti}")).unwrap_or_default();
     format!("randao_reveal={randao_reveal}{graffiti}")
 }

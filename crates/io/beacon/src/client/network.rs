@@ -23,6 +23,7 @@ impl Client {
     pub fn follow(&self, spec: &Spec) {
         *self.inner.genesis.write() = Some(spec.genesis);
         *self.inner.followed.write() = Some(spec.clone());
+        self.expect_izar(spec);
         for endpoint in &self.inner.endpoints {
             endpoint.forget_network();
         }

@@ -1,8 +1,6 @@
 //! Client requests for the payload timeliness committee (Gloas): its duties, the data to attest to, and the submission of attestations.
 
-use eth::{
-    Epoch, Fork, PayloadAttestationData, PayloadAttestationMessage, PtcDuty, Root, Slot, ValidatorIndex,
-};
+use eth::{Epoch, Fork, PayloadAttestationData, PtcDuty, Root, Slot, ValidatorIndex};
 use reqwest::StatusCode;
 
 use super::Client;
@@ -87,7 +85,7 @@ impl Client {
     pub async fn submit_payload_attestations(
         &self,
         fork: Fork,
-        messages: &[PayloadAttestationMessage],
+        messages: &[impl serde::Serialize + Sync],
     ) -> Result<(), Error> {
         let path = "/eth/v1/beacon/pool/payload_attestations";
         self.submit_items("submit_payload_attestations", path, Some(fork), messages).await

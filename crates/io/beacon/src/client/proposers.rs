@@ -58,7 +58,7 @@ impl Client {
     pub async fn submit_proposer_preferences(
         &self,
         fork: Fork,
-        preferences: &[SignedProposerPreferences],
+        preferences: &[impl serde::Serialize],
     ) -> Acknowledgements {
         let path = "/eth/v1/validator/proposer_preferences";
         let config = &self.inner.config;

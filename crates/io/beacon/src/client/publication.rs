@@ -4,7 +4,9 @@
 //! they respond, and abort if the connection closes. Failed requests are retried until a preferred endpoint, rather than a last-resort one,
 //! has the block. An endpoint that rejects SSZ gets JSON.
 
-use std::sync::{Arc, LazyLock};
+mod request;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use eth::{Fork, Root, SignedOwnPayload, SignedProposal, Slot};
@@ -13,8 +15,8 @@ use https::retries::RetriedRequest;
 use retry::{Priority, RetryPolicy};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
+use self::request::{Publication, Published};
 use super::Client;
 use super::call::{ApiResponse, Call, Limits};
 use super::endpoint::Endpoint;
@@ -57,38 +59,6 @@ pub(crate) struct RequestedValidation {
     level: Option<BroadcastValidation>,
 }
 
-/// A block or payload that is being sent to all endpoints.
-struct Publication {
-    published: Published,
-    ssz: Call,
-    /// Whether this is a blinded block, which the beacon node forwards to an MEV relay for publishing. An empty 202 response then counts as
-    /// success, although the beacon node has not imported the block.
-    is_for_relay: bool,
-    /// Whether the request has all the data that a beacon node needs to broadcast the block or payload.
-    ///
-    /// False for a blinded block, which needs a connection to the builder's relay. Also false for a payload without blobs, which needs a
-    /// beacon node that has the blobs. Even a healthy beacon node may reject these two, so such a rejection is not reported as a fault.
-    is_complete: bool,
-    /// The request in JSON. It is only encoded if an endpoint needs it, because encoding a block as JSON is expensive.
-    json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
-    /// The end of the duty. No request starts after this time.
-    until: Instant,
-    /// Signals full success: cancelled once a beacon node in `Ranking::preferred` has the block or payload.
-    ///
-    /// A beacon node that is known to lack this node's chain head does not count, because it may accept a block that it cannot verify. But
-    /// if all preferred beacon nodes lack the head, any of them counts.
-    done: CancellationToken,
-    /// Signals partial success: cancelled as soon as any beacon node has accepted the block or payload, or turns out to have it already.
-    taken: CancellationToken,
-}
-
-/// Identifies the block or payload that is being published, by its block root.
-#[derive(Clone, Copy)]
-enum Published {
-    Block(Root),
-    PayloadOf(Root),
-}
-
 impl Client {
     /// Sets the `broadcast_validation` level for publishing blocks, as a validator client requested for its block in `slot`. A call for the
     /// same slot can only make the level stricter. A call for a different slot replaces the level.
@@ -121,7 +91,17 @@ impl Client {
     /// # Errors
     /// No endpoint has accepted the block, or is found to have it, when the last request ends.
     pub async fn submit_block(&self, block: &SignedProposal, until: Instant) -> Result<(), Error> {
-        self.publish(self.block(block, until)).await
+        let signed = block.clone();
+        self.publish(self.block(block.proposal(), block.to_ssz(), move || signed.to_json(), until)).await
+    }
+
+    /// Like [`Client::submit_block`], from Izar on.
+    ///
+    /// # Errors
+    /// No beacon node has accepted the block.
+    pub async fn submit_xmss_block(&self, block: &eth::XmssSignedBlock, until: Instant) -> Result<(), Error> {
+        let signed = block.clone();
+        self.publish(self.block(block.proposal(), block.to_ssz(), move || signed.to_json(), until)).await
     }
 
     /// Submits the signed execution payload of a Gloas block to all beacon nodes, with the same retries as [`Client::submit_block`]. First
@@ -133,24 +113,47 @@ impl Client {
     /// # Errors
     /// Fails if no endpoint accepts or has the payload by `until`.
     pub async fn submit_payload(&self, payload: &SignedOwnPayload, until: Instant) -> Result<(), Error> {
-        let published = Published::PayloadOf(payload.payload().block_root());
-        let has_blobs = payload.payload().has_blobs();
-        self.wait_for_block(payload.payload().block_root(), until).await;
+        let signed = payload.clone();
+        self.publish_payload(payload.payload(), || payload.to_ssz(), move || signed.to_json(), until).await
+    }
+
+    /// Like [`Client::submit_payload`], from Izar on.
+    ///
+    /// # Errors
+    /// No beacon node has accepted the payload.
+    pub async fn submit_xmss_payload(
+        &self,
+        payload: &eth::XmssSignedPayload,
+        until: Instant,
+    ) -> Result<(), Error> {
+        let signed = payload.clone();
+        self.publish_payload(&payload.payload, || payload.to_ssz(), move || signed.to_json(), until).await
+    }
+
+    async fn publish_payload(
+        &self,
+        payload: &eth::OwnPayload,
+        ssz: impl FnOnce() -> Vec<u8>,
+        json: impl FnOnce() -> Vec<u8> + Send + 'static,
+        until: Instant,
+    ) -> Result<(), Error> {
+        let published = Published::PayloadOf(payload.block_root());
+        let has_blobs = payload.has_blobs();
+        self.wait_for_block(payload.block_root(), until).await;
         if !has_blobs && self.comes_from_others(published, until).await {
             return Ok(());
         }
         let path = format!("/eth/v1/beacon/execution_payload_envelopes{}", self.validation_query());
         let config = &self.inner.config;
-        let body = payload.to_ssz().into();
+        let body = ssz().into();
         let mut headers = vec![(BLOBS_INCLUDED, has_blobs.to_string())];
         if has_blobs {
             // Older beacon nodes expect a header for whether the payload is blinded instead, but accept the same body.
             headers.push((PAYLOAD_BLINDED, false.to_string()));
         }
         let ssz = Call { headers, ..Call::submit(config, "submit_payload", path, MediaType::Ssz, body) };
-        let ssz = ssz.with_fork(payload.payload().fork());
-        let signed = payload.clone();
-        let publication = Publication::new(published, ssz, move || signed.to_json(), until);
+        let ssz = ssz.with_fork(payload.fork());
+        let publication = Publication::new(published, ssz, json, until);
         self.publish(Publication { is_complete: has_blobs, ..publication }).await
     }
 
@@ -194,7 +197,13 @@ impl Client {
         }
     }
 
-    fn block(&self, block: &SignedProposal, until: Instant) -> Publication {
+    fn block(
+        &self,
+        block: &eth::Proposal,
+        body: Vec<u8>,
+        json: impl FnOnce() -> Vec<u8> + Send + 'static,
+        until: Instant,
+    ) -> Publication {
         let is_for_relay = block.blinded() && block.fork() < Fork::Gloas;
         let (name, path) = if is_for_relay {
             ("submit_blinded_proposal", "/eth/v2/beacon/blinded_blocks")
@@ -202,18 +211,17 @@ impl Client {
             ("submit_proposal", "/eth/v2/beacon/blocks")
         };
         let path = format!("{path}{}", self.validation_query());
-        let body = block.to_ssz().into();
+        let body = body.into();
         let ssz = Call {
             headers: self.builder_url(block.block_root()).map(|url| (BUILDER_URL, url)).into_iter().collect(),
             ..Call::submit(&self.inner.config, name, path, MediaType::Ssz, body)
         };
         let ssz = ssz.with_fork(block.fork());
-        let signed = block.clone();
         let published = Published::Block(block.block_root());
         Publication {
             is_for_relay,
             is_complete: !is_for_relay,
-            ..Publication::new(published, ssz, move || signed.to_json(), until)
+            ..Publication::new(published, ssz, json, until)
         }
     }
 
@@ -509,59 +517,5 @@ fn other_encoding(media: MediaType) -> MediaType {
     match media {
         MediaType::Ssz => MediaType::Json,
         MediaType::Json => MediaType::Ssz,
-    }
-}
-
-impl Publication {
-    /// Whether `problem` proves that the endpoint is faulty. False for any error that a working beacon node could return, for example for
-    /// an invalid block or one that another node has already published.
-    fn is_failure(&self, problem: &Problem) -> bool {
-        match problem {
-            Problem::Status { code: 401 | 403 | 413, .. } => true,
-            Problem::Status { .. } | Problem::TimedOut(_) => self.is_complete && !problem.may_be_duplicate(),
-            _ => false,
-        }
-    }
-
-    /// Whether `problem` would point to a faulty beacon node if it lasted. A brief error proves nothing, because the beacon node may be
-    /// busy importing the same block from another cluster node. The caller checks the duration.
-    ///
-    /// True for a broken connection, and for an error response whose text does not suggest such an import. Always false for a blinded block
-    /// or a payload without blobs, which even a healthy beacon node may reject.
-    fn is_failure_if_lasting(&self, problem: &Problem) -> bool {
-        match problem {
-            Problem::Status { message, .. } => self.is_complete && !may_be_importing(message),
-            Problem::Broke(_) => self.is_complete,
-            _ => false,
-        }
-    }
-
-    fn call(&self, media: MediaType) -> &Call {
-        match media {
-            MediaType::Ssz => &self.ssz,
-            MediaType::Json => &self.json,
-        }
-    }
-
-    fn new(
-        published: Published,
-        ssz: Call,
-        json: impl FnOnce() -> Vec<u8> + Send + 'static,
-        until: Instant,
-    ) -> Publication {
-        let call = ssz.clone();
-        let in_json = move || Call { body: Some((MediaType::Json, json().into())), ..call };
-        let done = CancellationToken::new();
-        let taken = CancellationToken::new();
-        Publication {
-            published,
-            ssz,
-            is_for_relay: false,
-            is_complete: true,
-            json: LazyLock::new(Box::new(in_json)),
-            until,
-            done,
-            taken,
-        }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use eth::{BeaconBlockHeader, Epoch, Root, SignatureBytes, Slot, ValidatorIndex};
+use eth::{BeaconBlockHeader, Epoch, Root, Slot, ValidatorIndex};
 use serde::Deserialize;
 
 use super::Client;
@@ -16,7 +16,7 @@ use crate::error::Error;
 pub struct SignedHeader {
     pub message: BeaconBlockHeader,
     /// The signature, not verified.
-    pub signature: SignatureBytes,
+    pub signature: eth::collection::ByteList<2264>,
 }
 
 impl Client {

@@ -69,12 +69,31 @@ impl Client {
             // A query without keys would return all validators on the chain.
             return Ok(Vec::new());
         }
-        let ids = keys.iter().map(PublicKeyBytes::to_string).collect();
-        let wanted = ValidatorQuery { state: "head".to_owned(), ids, statuses: Vec::new() };
-        let listed: ValidatorList<ValidatorEntry> = self.list_validators(&wanted, timeout).await?;
+        let query = async |ids: Vec<String>| {
+            let wanted = ValidatorQuery { state: "head".to_owned(), ids, statuses: Vec::new() };
+            let listed: ValidatorList<ValidatorEntry> = self.list_validators(&wanted, timeout).await?;
+            Ok::<_, Error>(Vec::from_iter(listed.data.into_iter().map(Validator::from)))
+        };
+        let by_bls_keys = || query(keys.iter().map(PublicKeyBytes::to_string).collect());
+
+        let mut validators = if self.is_after_bls() {
+            let ids = self.inner.xmss_keys.lock().ids(keys);
+            match query(ids.keys().cloned().collect()).await {
+                Ok(mut found) if !found.is_empty() => {
+                    super::xmss_keys::rename(&mut found, &ids);
+                    found
+                }
+                // Until the fork's first block, the head state still has the BLS keys.
+                first => by_bls_keys().await.ok().filter(|found| !found.is_empty()).map_or(first, Ok)?,
+            }
+        } else {
+            by_bls_keys().await?
+        };
+
         let mut open: BTreeSet<&PublicKeyBytes> = keys.iter().collect();
-        let validators = listed.data.into_iter().map(Validator::from);
-        Ok(validators.filter(|validator| open.remove(&validator.pubkey)).collect())
+        validators.retain(|validator| open.remove(&validator.pubkey));
+        self.inner.xmss_keys.lock().learn(&validators);
+        Ok(validators)
     }
 
     /// Fetches the validators with these indices or keys, as the beacon node lists them. `ids` must not be empty.

@@ -180,7 +180,7 @@ async fn without_a_configured_network_the_first_response_sets_it() {
     let client = client([home.url(), foreign.url()]);
     assert_eq!(client.genesis().await.expect("the first one's").genesis_fork_version, Version([0, 0, 0, 1]));
     client
-        .submit_attestations(eth::Fork::Fulu, &[Default::default()])
+        .submit_attestations(eth::Fork::Fulu, &[eth::SingleAttestation::default()])
         .await
         .expect_err("unused_address takes them");
     assert_eq!(foreign.request_lines(), [""; 0], "nothing is submitted to another network");

@@ -5,8 +5,10 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use eth::Root;
-use threshold_xmss::{Code, Outcome, Progress, Record, Terms};
+use cluster::GroupKey;
+use eth::{Address, Root};
+use serde::{Deserialize, Serialize};
+use threshold_xmss::{Calendar, Code, Outcome, Progress, PublicKey, Record, Terms, VrfRoot};
 use zeroize::Zeroizing;
 
 use super::state_file::{FileKey, StateFile};
@@ -23,6 +25,36 @@ const PROGRESS: &str = "progress.json";
 
 /// The state of 64 keys has about 6 MB at the dealer of ten operators.
 const MAX_FILE_BYTES: u64 = 32 << 20;
+
+/// The public facts of a complete key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnKey {
+    /// The validator's BLS key, which stays its name.
+    pub validator: GroupKey,
+    /// What the owner registers.
+    pub public_key: PublicKey,
+    /// What the owner registers with it.
+    pub vrf_root: VrfRoot,
+    /// When and how often it can sign.
+    pub calendar: Calendar,
+    /// The fee recipient of a validator that joins the cluster with this key.
+    pub joins_with: Option<Address>,
+}
+
+impl OwnKey {
+    /// Empty until the ceremony is complete.
+    pub fn all_of(record: &Record) -> Vec<OwnKey> {
+        let plan = &record.terms.plan;
+        let own = |key: threshold_xmss::Key| OwnKey {
+            validator: GroupKey(key.validator),
+            public_key: key.public_key,
+            vrf_root: key.vrf_root,
+            calendar: plan.calendar(),
+            joins_with: plan.joining.get(&key.validator).copied(),
+        };
+        record.keys().into_iter().map(own).collect()
+    }
+}
 
 /// The files of one ceremony. Every error names its file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,6 +157,11 @@ impl CeremonyDirectory {
         str::from_utf8(&self.read(CONFIRMED_CODE).ok()??).ok()?.parse().ok()
     }
 
+    /// Without a running keeper, the last report would pass for a current one.
+    pub(super) fn delete_progress(&self) {
+        let _ = fs::remove_file(self.file(PROGRESS));
+    }
+
     pub(super) fn write_progress(&self, progress: &Progress) -> io::Result<()> {
         self.write(PROGRESS, &serde_json::to_vec(progress)?)
     }
@@ -137,19 +174,24 @@ impl CeremonyDirectory {
         }
     }
 
-    /// Replaces a file whole, and returns once it is on disk.
     pub(super) fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let (path, draft) = (self.file(name), self.file(&format!("{name}.draft")));
-        let write = || {
-            let mut file =
-                File::options().write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
-            give_to_owner(&file, &draft)?;
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            durable::rename(&draft, &path)
-        };
-        write().map_err(about(&path))
+        replace(&self.file(name), bytes)
     }
+}
+
+/// Replaces a file whole, and returns once it is on disk.
+pub(super) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let draft = path.with_added_extension("draft");
+    let write = || {
+        // A command that runs as root must not follow a link that the node's user has left.
+        let _ = fs::remove_file(&draft);
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&draft)?;
+        give_to_owner(&file, &draft)?;
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        durable::rename(&draft, path)
+    };
+    write().map_err(about(path))
 }
 
 /// A command may run as root, and the node as another user.

@@ -21,15 +21,22 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// Returns `None` if the ceremony has stored nothing yet.
+    /// Returns `None` if the ceremony has stored nothing yet. With `encrypts`, plain seeds get the passphrase.
     pub(super) fn load(
         directory: &CeremonyDirectory,
         passphrase: Option<&Passphrase>,
+        encrypts: bool,
     ) -> io::Result<Option<Ceremony<Disk>>> {
         let Some(state) = directory.state()? else { return Ok(None) };
         let load = || {
             let (secrets, key) = state.open(passphrase)?;
-            let disk = Disk { directory: directory.clone(), key, unsynced: 0 };
+            let is_exposed = encrypts && key.is_none();
+            let key = key.or_else(|| passphrase.filter(|_| encrypts).map(FileKey::fresh));
+
+            let mut disk = Disk { directory: directory.clone(), key, unsynced: 0 };
+            if is_exposed {
+                disk.save(&state.record()?, &secrets)?;
+            }
             Ceremony::load(disk, state.record()?, &secrets).ok_or_else(state_file::damaged)
         };
         load().map(Some).map_err(about(&directory.file(STATE)))
@@ -49,8 +56,21 @@ impl Disk {
     }
 
     fn stock(&self, key: usize) -> PathBuf {
-        self.directory.file(&format!("{key}.stock"))
+        stock(&self.directory, key)
     }
+}
+
+fn stock(directory: &CeremonyDirectory, key: usize) -> PathBuf {
+    directory.file(&format!("{key}.stock"))
+}
+
+pub(super) fn read_batch(directory: &CeremonyDirectory, key: usize, number: u32) -> Option<Vec<u8>> {
+    let (file, mut bytes) = (File::open(stock(directory, key)).ok()?, vec![0; BATCH_BYTES]);
+    file.read_exact_at(&mut bytes, offset(number)).ok().map(|()| bytes)
+}
+
+fn vrf_cache(key: usize) -> String {
+    format!("{key}.vrf")
 }
 
 fn manifest(key: usize) -> String {
@@ -85,8 +105,15 @@ impl Host for Disk {
     }
 
     fn read_batch(&mut self, key: usize, number: u32) -> Option<Vec<u8>> {
-        let (file, mut bytes) = (File::open(self.stock(key)).ok()?, vec![0; BATCH_BYTES]);
-        file.read_exact_at(&mut bytes, offset(number)).ok().map(|()| bytes)
+        read_batch(&self.directory, key, number)
+    }
+
+    fn read_vrf_cache(&mut self, key: usize) -> Option<Vec<u8>> {
+        Some(self.directory.read(&vrf_cache(key)).ok()??.to_vec())
+    }
+
+    fn write_vrf_cache(&mut self, key: usize, bytes: &[u8]) -> io::Result<()> {
+        self.directory.write(&vrf_cache(key), bytes)
     }
 
     fn write_manifest(&mut self, key: usize, bytes: &[u8]) -> io::Result<()> {
@@ -111,8 +138,9 @@ impl Host for Disk {
     }
 
     fn delete_stock(&mut self) -> io::Result<()> {
-        for path in (0..MAX_VALIDATORS).flat_map(|key| [self.stock(key), self.directory.file(&manifest(key))])
-        {
+        for path in (0..MAX_VALIDATORS).flat_map(|key| {
+            [self.stock(key), self.directory.file(&manifest(key)), self.directory.file(&vrf_cache(key))]
+        }) {
             match fs::remove_file(&path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(about(&path)(error)),
                 _ => {}

@@ -8,15 +8,16 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
-use eth::{PublicKeyBytes, Root};
+use eth::{Root, Spec};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use threshold_xmss::{Ceremony, Outcome, Pace, Progress, PublicKey, VrfRoot};
+use threshold_xmss::{Ceremony, Outcome, Pace, Progress};
 use tokio::sync::oneshot;
 
-use super::directory::CeremonyDirectory;
+use super::directory::{CeremonyDirectory, OwnKey};
 use super::disk::Disk;
-use crate::Passphrase;
+use super::signer::{SignCall, SignReply, SignerHandle};
+use crate::{Custody, EpochClock, Passphrase};
 
 /// Further calls get [`Reply::Nothing`].
 const MAX_QUEUED_CALLS: usize = 64;
@@ -71,8 +72,8 @@ pub struct Summary {
     pub progress: Progress,
     /// The size of the whole stock.
     pub stock_bytes: u64,
-    /// Each validator with its key, once the ceremony is complete.
-    pub keys: Vec<(PublicKeyBytes, PublicKey, VrfRoot)>,
+    /// Empty until the ceremony is complete.
+    pub keys: Vec<OwnKey>,
 }
 
 /// What the thread needs of the node's settings.
@@ -81,14 +82,20 @@ pub struct PqKeeperConfig {
     pub root: PathBuf,
     /// This node's operator.
     pub me: u8,
+    /// The number of operators in the cluster lock.
+    pub operators: usize,
+    /// The only clock by which the keys sign.
+    pub clock: EpochClock,
     /// The keystores' passphrase, if one is set.
     pub passphrase: Option<Passphrase>,
     /// Whether new seeds are encrypted with it.
     pub encrypts: bool,
 }
 
-/// The thread's handle. The thread ends after its present step when this is dropped.
+/// The handle of this thread and of the signer's. The former ends after its present step once all clones are dropped.
+#[derive(Clone)]
 pub struct PqKeeper {
+    signer: SignerHandle,
     calls: SyncSender<(Call, oneshot::Sender<Reply>)>,
     shared: Arc<Mutex<Shared>>,
 }
@@ -106,7 +113,9 @@ impl PqKeeper {
         let overview = Overview { is_pending: true, ..Overview::default() };
         let shared = Arc::new(Mutex::new(Shared { overview, wanted: None }));
 
+        let signer = SignerHandle::start(&config.root, config.operators, config.clock);
         let worker = Worker {
+            signer: signer.clone(),
             config,
             shared: Arc::clone(&shared),
             running: BTreeMap::new(),
@@ -117,7 +126,17 @@ impl PqKeeper {
             .name("pq-keys".to_owned())
             .spawn(move || worker.run(&receiver))
             .expect("the system has threads");
-        PqKeeper { calls, shared }
+        PqKeeper { signer, calls, shared }
+    }
+
+    /// A block or an attestation is signed only if the ledger of `custody` has recorded it.
+    pub async fn sign(&self, call: SignCall, custody: &Custody, spec: &Spec) -> SignReply {
+        self.signer.call(call, custody, spec).await
+    }
+
+    /// Stops signing, and leaves the note that lets the next start keep the free leaves.
+    pub async fn stop(self) {
+        self.signer.stop().await;
     }
 
     /// An overview comes at once, even while the thread computes a VRF tree.
@@ -146,6 +165,7 @@ impl PqKeeper {
 }
 
 struct Worker {
+    signer: SignerHandle,
     config: PqKeeperConfig,
     shared: Arc<Mutex<Shared>>,
     running: BTreeMap<Root, Running>,
@@ -193,7 +213,12 @@ impl Worker {
             };
 
             let first = match calls.recv_timeout(pause) {
-                Err(RecvTimeoutError::Disconnected) => return,
+                Err(RecvTimeoutError::Disconnected) => {
+                    return self
+                        .running
+                        .values_mut()
+                        .for_each(|it| it.ceremony.host().directory.delete_progress());
+                }
                 received => received.ok(),
             };
             for (call, reply) in first.into_iter().chain(calls.try_iter().take(MAX_QUEUED_CALLS)) {
@@ -222,6 +247,7 @@ impl Worker {
 
     fn note_error(&mut self, id: Root, error: &io::Error) {
         self.running.remove(&id);
+        CeremonyDirectory::of(&self.config.root, id).delete_progress();
         if self.errors.insert(id, error.to_string()).is_none_or(|previous| previous != error.to_string()) {
             tracing::warn!(topic = "change", %error, "Post-quantum keys are unavailable, retrying");
         }
@@ -258,13 +284,19 @@ impl Worker {
 
     fn open(&self, directory: &CeremonyDirectory, may_begin: bool) -> io::Result<Option<Ceremony<Disk>>> {
         let PqKeeperConfig { me, passphrase, encrypts, .. } = &self.config;
-        match Disk::load(directory, passphrase.as_ref())? {
+        match Disk::load(directory, passphrase.as_ref(), *encrypts)? {
             None if may_begin => Disk::begin(directory, *me, passphrase.as_ref().filter(|_| *encrypts)),
             loaded => Ok(loaded),
         }
     }
 
     fn publish(&mut self) {
+        for Running { ceremony, .. } in self.running.values_mut() {
+            for key in ceremony.take_signing_keys() {
+                self.signer.add(ceremony.host().directory.clone(), key);
+            }
+        }
+
         let ceremonies = self.running.iter_mut().map(|(id, running)| (*id, running.summary())).collect();
         let mut shared = self.shared.lock();
         let is_pending = shared.wanted != self.followed;
@@ -278,8 +310,7 @@ impl Running {
     fn summary(&mut self) -> Summary {
         let (progress, record) = (self.ceremony.progress(), self.ceremony.record());
         let stock_bytes = record.terms.plan.stock_bytes();
-        let keys =
-            record.keys().into_iter().map(|key| (key.validator, key.public_key, key.vrf_root)).collect();
+        let keys = OwnKey::all_of(record);
 
         let percent = |progress: &Progress| Progress {
             stored_bytes: progress.stored_bytes * 100 / stock_bytes,

@@ -24,6 +24,12 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let data = &arguments.node.data_dir;
     advice::remove_remaining(data);
     terminal::warn(Payouts::read(&lock, &arguments.node.lock_file, &arguments.node.overrides()).warnings());
+    if let Some(known) =
+        store::chain_file::ChainFile::of(&arguments.node.data()).known(lock.definition.fork_version)?
+    {
+        terminal::warn(staking::chain_view::check_deposits(&known.spec).map_err(anyhow::Error::msg)?);
+    }
+
     let next = LockRotation::of(&arguments.node.data()).next_lock()?;
     if next.as_ref().is_some_and(|next| !lock.removed_by(&next.lock).is_empty()) {
         return wait_for_change(

@@ -74,6 +74,8 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
             &arguments.node.data(),
         ))
         .await?;
+        chain.check_signed_exits()?;
+
         // Combine all exits before publishing the first, so that a wrong file stops the command in time.
         let combined = by_validator(partials).into_iter();
         let combined =

@@ -118,6 +118,7 @@ async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     let chain =
         terminal::waiting_for_chain(ChainView::fetch(arguments.beacon.endpoints(), lock, &data)).await;
     let chain = chain.context("nothing was signed (on an offline machine, add --offline)")?;
+    terminal::warn(chain.check_signed_exits()?);
     let matches_filters = |key: &GroupKey| {
         let matches_key = arguments.validator_public_key.is_none_or(|named| named == key.0);
         let index = chain.validators.get(key).map(|validator| validator.index);

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use setup::joining::{PendingInvitation, fingerprint};
 use store::clock::unix_now;
+use threshold_xmss::Stage;
 
 use super::machine::{self, Machine};
 use super::process::Process;
@@ -136,8 +137,8 @@ impl Operator {
     }
 }
 
-/// Starts the next task of the simulated operator whose node is `machine`, if there is one: approving a proposed cluster change, or making
-/// a backup.
+/// Starts the next task of the simulated operator whose node is `machine`, if there is one: approving a proposed cluster change,
+/// confirming a verification code, or making a backup.
 fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     let Some((lock, stored)) = machine.membership() else { return Ok(None) };
     let pool = &stored.pool;
@@ -153,7 +154,27 @@ fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
             success: Some(format!("{} approved {}.", machine.nickname, entry.id)),
         }));
     }
-    if store::backups::has_shares(&machine.data_directory(), lock.lock_hash) {
+    let mut lacks_pq_backup = false;
+    for (directory, record) in store::pq_keys::records(&machine.data_directory()).unwrap_or_default() {
+        let Some(progress) = directory.progress() else { continue };
+        if let Some(code) = record.unconfirmed_code().filter(|_| progress.stage == Stage::Unconfirmed) {
+            return Ok(Some(Errand {
+                process: machine::in_background(
+                    machine.command(&["pq-keys", "confirm", &code.to_string()])?,
+                    &log,
+                )?,
+                purpose: "confirm the verification code".to_owned(),
+                success: Some(format!(
+                    "{} calls and reads out this verification code: {code}",
+                    machine.nickname
+                )),
+            }));
+        }
+        lacks_pq_backup |=
+            progress.stage == Stage::Complete && progress.without_backup.contains(&pool.me().0);
+    }
+
+    if store::backups::has_shares(&machine.data_directory(), lock.lock_hash) && !lacks_pq_backup {
         return Ok(None);
     }
     Ok(Some(Errand { process: back_up(machine)?, purpose: "make a backup".to_owned(), success: None }))

@@ -216,6 +216,11 @@ impl Prompt {
     fn fork(&mut self) -> anyhow::Result<()> {
         let chain = &self.scene.chain;
         let Some(ScheduledFork { fork, epoch, .. }) = chain.hasten_next_fork() else {
+            ensure!(
+                chain.spec().fork_at(eth::Epoch(self.reported.epoch)) != eth::Fork::Heze,
+                Explanation::new("the next fork is Izar, which exits every validator without a post-quantum key")
+                    .help("Make keys with `phalanx suggest pq-keys --dealer --size test-network`, and follow `phalanx pq-keys`")
+            );
             bail!(
                 Explanation::new("no further fork is scheduled")
                     .help("To go through the forks again, `quit` and start a new rehearsal")

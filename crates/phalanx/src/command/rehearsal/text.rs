@@ -26,7 +26,7 @@ lose            delete your node and its data directory, but keep your backups
 slash N         slash the validator with index N
 wait [N|STAGE]  wait for N epochs (default 1), or for a stage such as active or withdrawn
 relays          list the three simulated MEV relays for `phalanx suggest builders`
-fork            bring the next fork forward and wait for it: Gloas, then Heze
+fork            bring the next fork forward and wait for it: Gloas, Heze, then Izar
 log [N]         show the end of a node's log
 help            show this list
 quit            stop all nodes and delete their files (same as Ctrl-C at this prompt)";
@@ -58,6 +58,10 @@ pub(super) fn fork_is_near(fork: Fork, epoch: Epoch, left: Duration) -> String {
 }
 
 pub(super) fn fork_has_begun(fork: Fork, verdict: &Verdict) -> String {
+    if !fork.has_bls() {
+        return "Izar is active, and your cluster signs with its post-quantum keys. Type `wait 2`, then `phalanx status`.".to_owned();
+    }
+
     let fork = fork.title();
     if verdict.stages.contains_key(Stage::Active.name()) {
         format!(

@@ -23,7 +23,6 @@ use crate::terminal;
 /// A registration takes up to 750,000 gas, and a transaction can have 16.7 million.
 const MAX_IN_SAFE: usize = 16;
 
-const NOT_SIGNING_YET: &str = "Warning: this release of Phalanx cannot sign with these keys. Every operator must upgrade before the Izar fork.";
 const WAIT_UNTIL_FINAL: &str = "A wallet reports success even if the chain ignores a registration. Wait until `phalanx pq-keys` shows it as final.";
 
 pub(super) fn print(
@@ -65,7 +64,7 @@ pub(super) fn print(
         write_for_safe(file, &checked)?;
         checked.notes.push(format!("Load {} into the Safe's Transaction Builder.", file.display()));
     }
-    checked.notes.extend([NOT_SIGNING_YET, WAIT_UNTIL_FINAL].map(str::to_owned));
+    checked.notes.push(WAIT_UNTIL_FINAL.to_owned());
     wallet::show(arguments, checked, (0, None), None)
 }
 

@@ -114,6 +114,8 @@ fn kinds() -> Vec<Kind> {
             Content::PqKeys(Plan {
                 dealer: 3,
                 validators: vec![OUTSIDER.0],
+                joining: [(OUTSIDER.0, crate::program::ADDRESS.parse().expect("an address"))].into(),
+                first_epoch: ((unix_now() - hoodi().genesis.genesis_time) / 384) as u32,
                 size: Size::Small,
                 leaves: 512,
                 vrf_first_slot: ((unix_now() - hoodi().genesis.genesis_time) / 12) as u32,

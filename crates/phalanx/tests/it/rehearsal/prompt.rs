@@ -267,7 +267,7 @@ fn the_commands_of_the_page_on_gloas_cross_the_fork_and_distinguish_the_relays()
     let list = program::json(&reader.home().join(".charon").join(store::names::BUILDERS));
     assert_eq!(list["builders"].as_array().map(Vec::len), Some(2), "{list}");
     assert!(reader.succeed("fork").contains("Heze is active"));
-    assert!(reader.enter("fork").contains("error: no further fork is scheduled"));
+    assert!(reader.enter("fork").contains("error: the next fork is Izar, which exits"));
     reader.see("rehearsal verdict", |verdict| verdict["slashable"] == 0);
     assert_eq!(reader.leave(|reader| reader.press(&format!("{quit}\n"))), Some(0));
 }

@@ -208,7 +208,7 @@ impl Embedded {
 
     /// Computes the slot's sync committee aggregators. This is slow for large committees, so it runs on a blocking thread.
     pub(super) async fn find_contributors(&mut self, slot: Slot) {
-        if !self.has_sync_duties {
+        if !self.has_sync_duties || !self.spec.has_bls(Slot(slot.0 + 1)) {
             return;
         }
 
@@ -272,13 +272,14 @@ impl Embedded {
                 .is_kept(slot)
                 .then(|| outcome.proposal.is_some_and(|proposal| outcome.right_head == Some(proposal.root))),
         });
+        let is_last_with_bls = self.spec.has_bls(slot) && !self.spec.has_bls(Slot(slot.0 + 1));
         let begin_ns = Some(head_or(outcome, self.spec.attestation_due_ns(slot)));
         due.extend(outcome.attesters.iter().map(|attester| Due {
             kind: DutyKind::Attester,
             validator: Some(attester.validator),
             begin_ns,
             arrived_ns: attester.attested.map(|attested| attested.arrived_ns),
-            included: Some(attester.included.is_some()),
+            included: (!is_last_with_bls).then_some(attester.included.is_some()),
         }));
         due.extend(outcome.aggregates.iter().map(|aggregate| Due {
             kind: DutyKind::Aggregator,
@@ -299,15 +300,18 @@ impl Embedded {
         if self.spec.fork_at(self.spec.epoch_of(slot)) < Fork::Gloas {
             return;
         }
-        due.push(Due {
-            kind: DutyKind::ProposerPreferences,
-            validator: Some(self.chain.proposer(slot)),
-            begin_ns: None,
-            // They come before the slot.
-            arrived_ns: outcome.preferences.map(|_| 0),
-            included: None,
-        });
-        if self.builder {
+        // Nobody can sign the preferences for the first slot of Izar in time.
+        if self.spec.has_bls(Slot(slot.0.saturating_sub(1))) == self.spec.has_bls(slot) {
+            due.push(Due {
+                kind: DutyKind::ProposerPreferences,
+                validator: Some(self.chain.proposer(slot)),
+                begin_ns: None,
+                // They come before the slot.
+                arrived_ns: outcome.preferences.map(|_| 0),
+                included: None,
+            });
+        }
+        if self.builder && self.spec.has_bls(slot) {
             let is_shown = self.chain.messages().builder_requests(slot).next().is_some();
             due.push(Due {
                 kind: DutyKind::BuilderRequests,

@@ -100,7 +100,7 @@ impl Options {
             pace_factor: 1,
             preset: Preset::Minimal,
             slots_per_epoch: None,
-            forks: LocalForks::LATEST,
+            forks: LocalForks::HEZE,
             foreign: Vec::new(),
             distance: Distance::default(),
             clients: Vec::new(),
@@ -126,6 +126,12 @@ impl Options {
             node_program,
             log_level: "info".to_owned(),
         }
+    }
+
+    /// The epoch of the Izar fork, if the run reaches it.
+    pub fn izar(&self) -> Option<eth::Epoch> {
+        let (fork, epoch) = self.forks.last();
+        (!fork.has_bls()).then_some(epoch)
     }
 
     /// Returns a slot duration, in milliseconds, that keeps the run short but leaves enough time for duties, even during the scheduled node
@@ -184,6 +190,7 @@ impl Options {
         self.check_exits()?;
         self.check_reorg()?;
         self.check_fork()?;
+        self.check_izar()?;
         if let Some(slot) = self.replace {
             self.check_slot(slot)?;
             // New key shares begin eleven epochs after the ceremony.
@@ -352,8 +359,31 @@ impl Options {
         self.check_slot(slot)
     }
 
+    fn check_izar(&self) -> Result<(), Error> {
+        let Some(epoch) = self.izar() else { return Ok(()) };
+        let first = epoch.0.saturating_mul(self.slots_per_epoch.unwrap_or(self.preset.slots_per_epoch()));
+
+        let why = match () {
+            () if epoch.0 < 2 => {
+                "making post-quantum keys takes a few epochs: schedule Izar later, such as izar@6"
+            }
+            () if self.preset == Preset::Mainnet => {
+                "only the minimal preset can reach Izar: mainnet's post-quantum keys take hours to make"
+            }
+            () if self.nodes > 10 || self.validators > 64 => {
+                "at most 10 nodes and 64 validators can get post-quantum keys in one run"
+            }
+            () if self.replace.is_some() => "an operator with post-quantum keys cannot be replaced",
+            () if self.exits.iter().any(|(_, slot)| slot.0 + 1 >= first) => {
+                "signed exits end with Izar: schedule them earlier"
+            }
+            () => return Ok(()),
+        };
+        Err(Error::Options(why.to_owned()))
+    }
+
     fn check_fork(&self) -> Result<(), Error> {
-        if self.beacon_node.is_some() && self.forks != LocalForks::LATEST {
+        if self.beacon_node.is_some() && self.forks != LocalForks::HEZE {
             return Err(Error::Options("a fork can only be scheduled on the embedded chain".to_owned()));
         }
         let slots = self.slots_per_epoch.unwrap_or(self.preset.slots_per_epoch());

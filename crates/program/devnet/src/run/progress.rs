@@ -52,6 +52,8 @@ pub enum Progress {
     },
     /// The operator replacement is complete: the nodes with the new key shares are signing, and the old nodes have been stopped.
     TakenOver,
+    MakingPqKeys,
+    RegisteredPqKeys,
     /// The devnet's validator clients have submitted a voluntary exit for `validator` to their nodes.
     Exiting {
         validator: ValidatorIndex,
@@ -121,6 +123,8 @@ impl fmt::Display for Progress {
                 write!(f, "New key shares are ready and become active in epoch {first}")
             }
             Progress::TakenOver => write!(f, "Key rotation complete, old nodes stopped"),
+            Progress::MakingPqKeys => write!(f, "Making post-quantum keys, with node 0 as the dealer"),
+            Progress::RegisteredPqKeys => write!(f, "The post-quantum keys are backed up and registered"),
             Progress::Restarted { node } => write!(f, "Restarted node {node}"),
             Progress::Switched { node, program } => write!(f, "Switched node {node} to {program}"),
             Progress::Exiting { validator, taken } => {

@@ -6,3 +6,5 @@ use eth::containers::minimal as sized;
 pub(super) mod fulu;
 #[path = "sized/gloas.rs"]
 pub(super) mod gloas;
+#[path = "sized/izar.rs"]
+pub(super) mod izar;

@@ -7,7 +7,7 @@ use eth::collection::{ProgressiveBytes, ProgressiveList};
 use eth::containers::gloas::{
     self, ExecutionPayload, ExecutionPayloadBid, SELF_BUILD, SignedExecutionPayloadBid,
 };
-use eth::containers::heze;
+use eth::containers::{heze, izar};
 use eth::{
     Container, Domain, Fork, Hash32, KzgCommitment, PayloadEnvelope, Root, SignatureBytes, Slot, signing_root,
 };
@@ -78,7 +78,8 @@ impl PayloadPlan {
             blob_kzg_commitments: commitments.into(),
             execution_requests_root: match self.fork {
                 Fork::Gloas => gloas::ExecutionRequests::default().root(),
-                _ => heze::ExecutionRequests::default().root(),
+                Fork::Heze => heze::ExecutionRequests::default().root(),
+                _ => izar::ExecutionRequests::default().root(),
             },
         };
         let signature = if let Some(builder) = self.builder {
@@ -94,7 +95,8 @@ impl PayloadPlan {
         let envelope = self.gloas_envelope(block_root);
         match self.fork {
             Fork::Gloas => PayloadEnvelope::Gloas(envelope),
-            _ => PayloadEnvelope::Heze(envelope.upgrade()),
+            Fork::Heze => PayloadEnvelope::Heze(envelope.upgrade()),
+            _ => PayloadEnvelope::Izar(izar_envelope(envelope)),
         }
     }
 
@@ -140,4 +142,8 @@ impl PayloadPlan {
         payload.block_hash = Hash32(payload.root().0);
         payload
     }
+}
+
+pub(super) fn izar_envelope(envelope: gloas::ExecutionPayloadEnvelope) -> izar::ExecutionPayloadEnvelope {
+    envelope.upgrade::<heze::ExecutionRequests>().upgrade()
 }

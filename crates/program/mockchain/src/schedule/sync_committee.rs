@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use eth::{SYNC_SUBCOMMITTEES, SubcommitteeIndex, SyncCommitteePosition, ValidatorIndex};
 
 /// A sync committee's members, by position. A validator may hold several positions, even in the same subcommittee.
-#[derive(Debug)]
+#[derive(Default, Debug)]
 pub(crate) struct SyncCommittee {
     positions: Vec<ValidatorIndex>,
 }
@@ -33,7 +33,7 @@ impl SyncCommittee {
     /// The members of a subcommittee by position, if it exists.
     pub(crate) fn subcommittee(&self, index: SubcommitteeIndex) -> Option<&[ValidatorIndex]> {
         let at = usize::try_from(index.0).ok().filter(|_| index.0 < SYNC_SUBCOMMITTEES)?;
-        self.positions.chunks(self.subcommittee_size()).nth(at)
+        self.positions.chunks(self.subcommittee_size().max(1)).nth(at)
     }
 
     pub(crate) fn subcommittees() -> impl Iterator<Item = SubcommitteeIndex> {

@@ -58,6 +58,14 @@ pub(super) async fn prefer(
     if fork < Fork::Gloas {
         return Err(ErrorReply::bad_request(format!("{fork} has no proposer preferences")));
     }
+    if !fork.has_bls() {
+        let split = |eth::izar::SignedProposerPreferences { message, signature }| {
+            let unsigned = SignedProposerPreferences { message, signature: Default::default() };
+            (message.proposal_slot, crate::state::XmssSigned { message: unsigned, signature })
+        };
+        return super::body::validate_xmss_list(&chain, (&headers, &body), split).await;
+    }
+
     let preferences: Vec<SignedProposerPreferences> = read_list(&headers, &body)?;
     validate_each(&chain, preferences).await
 }

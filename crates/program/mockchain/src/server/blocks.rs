@@ -2,7 +2,8 @@
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
-use eth::{Fork, SignedProposal};
+use eth::izar::XmssSignature;
+use eth::{BeaconBlockHeader, Container as _, DomainType, Fork, SignedProposal};
 use serde_json::{Value, json};
 
 use super::reply::{ErrorReply, consensus_version, json_body, state_data};
@@ -34,7 +35,11 @@ pub(super) async fn header(State(chain): Api, Path(id): Path<String>) -> Result<
 
 pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let state = chain.state();
-    block_response(body_of(&chain, &state, &id)?)
+    let body = body_of(&chain, &state, &id)?;
+
+    let with_xmss = xmss_signature(&state, body.proposal().header())
+        .and_then(|it| body.proposal().clone().sign_with_xmss(it));
+    block_response(body.fork(), &with_xmss.map_or_else(|| body.to_json(), |signed| signed.to_json()))
 }
 
 pub(super) async fn blinded_block(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
@@ -45,7 +50,7 @@ pub(super) async fn blinded_block(State(chain): Api, Path(id): Path<String>) -> 
     }
 
     let blinded = contents::blind(body.proposal()).map_err(|why| ErrorReply::bad_request(why.to_string()))?;
-    block_response(&blinded.sign(body.signature()))
+    block_response(body.fork(), &blinded.sign(body.signature()).to_json())
 }
 
 /// Returns the full block for a block ID. Only recent blocks have a stored body, and the genesis block has none.
@@ -56,18 +61,22 @@ fn body_of<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a Si
         .ok_or_else(|| ErrorReply::not_found(format!("the body of block {id} is not kept")))
 }
 
-fn block_response(body: &SignedProposal) -> Result<Response, ErrorReply> {
+fn xmss_signature(state: &ChainState, header: &BeaconBlockHeader) -> Option<XmssSignature> {
+    state.xmss_signature(header.proposer_index, (DomainType::BeaconProposer, header.slot), header.root())
+}
+
+fn block_response(fork: Fork, json: &[u8]) -> Result<Response, ErrorReply> {
     let contents: Value =
-        serde_json::from_slice(&body.to_json()).map_err(|why| ErrorReply::bad_request(why.to_string()))?;
+        serde_json::from_slice(json).map_err(|why| ErrorReply::bad_request(why.to_string()))?;
     // Before Gloas the block is in its contents.
     let signed = contents.get("signed_block").unwrap_or(&contents);
     let response = json!({
-        "version": body.fork(),
+        "version": fork,
         "execution_optimistic": false,
         "finalized": false,
         "data": signed,
     });
-    Ok((consensus_version(body.fork()), json_body(response)).into_response())
+    Ok((consensus_version(fork), json_body(response)).into_response())
 }
 
 /// The head's header; filters are not supported.
@@ -104,6 +113,7 @@ pub(super) fn find<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Resul
 fn header_of(chain: &Served, state: &ChainState, block: &Block) -> Value {
     let head = state.head_at(&chain.node(), chain.now_ns());
     let canonical = state.tree().is_on_branch(&block.root, &head.root);
-    let header = json!({ "message": block.header, "signature": block.signature });
+    let signature = xmss_signature(state, &block.header).map_or(json!(block.signature), |it| json!(it));
+    let header = json!({ "message": block.header, "signature": signature });
     json!({ "root": block.root, "canonical": canonical, "header": header })
 }

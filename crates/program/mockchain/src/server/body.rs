@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use super::reply::{CONSENSUS_VERSION, ErrorReply, is_ssz, read_json, text};
-use crate::state::ValidatorMessage;
+use crate::state::{ValidatorMessage, XmssSigned};
 use crate::{Shared, validation};
 
 /// Decodes a list of containers whose layout is the same in every preset.
@@ -81,6 +81,18 @@ pub(super) fn check_version(
         }
     }
     Ok(())
+}
+
+/// Decodes and validates a list of messages from Izar on. `split` returns each one's slot and its BLS form.
+pub(super) async fn validate_xmss_list<T: Container + DeserializeOwned, S: ValidatorMessage>(
+    chain: &Arc<Shared>,
+    (headers, body): (&HeaderMap, &Bytes),
+    split: fn(T) -> (Slot, XmssSigned<S>),
+) -> Result<StatusCode, ErrorReply> {
+    let (slots, messages): (Vec<_>, Vec<_>) = read_list(headers, body)?.into_iter().map(split).unzip();
+
+    check_version(chain, headers, slots)?;
+    validate_each(chain, messages).await
 }
 
 /// Validates each message. The error response lists the rejected ones.

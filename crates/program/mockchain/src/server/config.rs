@@ -59,10 +59,14 @@ fn constants(state: &ChainState) -> BTreeMap<String, String> {
             ("MAX_PER_EPOCH_ACTIVATION_EXIT_CHURN_LIMIT", all_stakes),
             ("MAX_PER_EPOCH_ACTIVATION_CHURN_LIMIT_GLOAS", all_stakes),
             ("CONSOLIDATION_CHURN_LIMIT_QUOTIENT", 1),
-            ("DEPOSIT_CHAIN_ID", REHEARSAL.chain_id),
-            ("DEPOSIT_NETWORK_ID", REHEARSAL.chain_id),
         ];
         constants.extend(own.map(|(key, value)| (key.to_owned(), value.to_string())));
+    }
+    if scenario.has_wallet() {
+        constants.extend(
+            ["DEPOSIT_CHAIN_ID", "DEPOSIT_NETWORK_ID"]
+                .map(|key| (key.to_owned(), REHEARSAL.chain_id.to_string())),
+        );
     }
     constants
 }

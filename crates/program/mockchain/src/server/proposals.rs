@@ -15,12 +15,12 @@ use super::reply::{ErrorReply, consensus_version, is_ssz, read_json, ssz, wants_
 use super::{Api, Served};
 use crate::builders::{Builder, names_hanging_builder};
 use crate::constants::BLOCK_VALUE_GWEI;
-use crate::state::BlockRequest;
+use crate::state::{BlockRequest, RandaoReveal};
 use crate::{Shared, contents, validation};
 
 #[derive(Deserialize)]
 pub(super) struct BlockQuery {
-    randao_reveal: SignatureBytes,
+    randao_reveal: RandaoReveal,
     #[serde(default)]
     graffiti: Graffiti,
     #[serde(default = "default_boost_factor")]
@@ -89,7 +89,7 @@ pub(super) async fn produce(
 
 #[derive(Deserialize)]
 pub(super) struct BlockQueryV4 {
-    randao_reveal: SignatureBytes,
+    randao_reveal: RandaoReveal,
     #[serde(default)]
     graffiti: Graffiti,
     include_payload: bool,
@@ -205,9 +205,17 @@ pub(super) async fn publish(
 ) -> Result<StatusCode, ErrorReply> {
     let preset = chain.state().spec().preset;
     let is_bare = version(&headers)? >= Fork::Gloas;
-    let block = read(preset, is_bare, &headers, &body)?;
+    let (block, xmss) = if version(&headers)?.has_bls() {
+        (read(preset, is_bare, &headers, &body)?, None)
+    } else {
+        let decoded = contents::xmss_block(preset, is_ssz(&headers), &body);
+        let (block, signature) =
+            decoded.map_err(|why| ErrorReply::bad_request(format!("invalid block: {why}")))?;
+        (block.sign(SignatureBytes::ZERO), Some(signature))
+    };
+
     if !chain.node().behaviour.keeps_blocks {
-        validation::block(&chain, block).await?;
+        validation::block(&chain, block, xmss).await?;
     }
     Ok(StatusCode::OK)
 }

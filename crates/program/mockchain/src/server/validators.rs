@@ -89,7 +89,8 @@ fn covers(filter: &str, status: &str) -> bool {
 
 pub(super) fn find_validator(state: &ChainState, id: &str) -> Result<Option<ValidatorIndex>, ErrorReply> {
     if id.starts_with("0x") {
-        let pubkey = id.parse().map_err(|why| ErrorReply::bad_request(format!("validator {id}: {why}")))?;
+        let pubkey =
+            state.parse_key(id).map_err(|why| ErrorReply::bad_request(format!("validator {id}: {why}")))?;
         return Ok(state.index(&pubkey));
     }
     id.parse().map(Some).map_err(|_| ErrorReply::bad_request(format!("{id} names no validator")))
@@ -98,7 +99,7 @@ pub(super) fn find_validator(state: &ChainState, id: &str) -> Result<Option<Vali
 fn describe(state: &ChainState, epoch: Epoch, index: ValidatorIndex) -> Option<Value> {
     let stake = state.stake(index)?;
     let shown = |epoch: Option<Epoch>| epoch.unwrap_or(FAR_FUTURE_EPOCH);
-    Some(json!({
+    let mut described = json!({
         "index": index,
         "balance": stake.balance.to_string(),
         "status": state.status(index, epoch)?,
@@ -112,5 +113,22 @@ fn describe(state: &ChainState, epoch: Epoch, index: ValidatorIndex) -> Option<V
             "exit_epoch": shown(state.schedule().exit_epoch(index)),
             "withdrawable_epoch": shown(state.withdrawable_epoch(index)),
         },
-    }))
+    });
+
+    if let Some(key) = state.pubkey(index)?.xmss().filter(|_| state.has_crossed_izar()) {
+        let record = described["validator"].as_object_mut()?;
+        let vrf_root = state.pq_key(index).map_or([0; 40], |(_, root)| root.0);
+        let (version, eth) = if stake.compounds() { ("2", 2048) } else { ("1", 32) };
+
+        record.remove("withdrawal_credentials");
+        let fields = [
+            ("pubkey", json!(key)),
+            ("vrf_root", json!(eth::Bytes40(vrf_root))),
+            ("version", json!(version)),
+            ("execution_address", json!(cluster::withdrawal_address(&stake.credentials).unwrap_or_default())),
+            ("max_effective_balance", json!((eth * crate::constants::GWEI_PER_ETH).to_string())),
+        ];
+        record.extend(fields.map(|(name, value)| (name.to_owned(), value)));
+    }
+    Some(described)
 }

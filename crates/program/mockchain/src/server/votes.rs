@@ -9,9 +9,11 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::Api;
-use super::body::{Reader, check_version, read_list, read_list_of_preset, validate_each};
+use super::body::{
+    Reader, check_version, read_list, read_list_of_preset, validate_each, validate_xmss_list, version,
+};
 use super::reply::{ErrorReply, consensus_version, data, json_body, ssz, wants_ssz};
-use crate::state::ReceivedAggregate;
+use crate::state::{ReceivedAggregate, XmssSigned};
 
 #[derive(Deserialize)]
 pub(super) struct AttestationQuery {
@@ -35,6 +37,15 @@ pub(super) async fn publish(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<StatusCode, ErrorReply> {
+    if !version(&headers)?.has_bls() {
+        let split = |eth::izar::SingleAttestation { committee_index, attester_index, data, signature }| {
+            let message =
+                SingleAttestation { committee_index, attester_index, data, signature: Default::default() };
+            (data.slot, XmssSigned { message, signature })
+        };
+        return validate_xmss_list(&chain, (&headers, &body), split).await;
+    }
+
     let attestations: Vec<SingleAttestation> = read_list(&headers, &body)?;
     check_version(&chain, &headers, attestations.iter().map(|attestation| attestation.data.slot))?;
     if attestations.len() as u64 > chain.state().validator_count() {

@@ -4,6 +4,7 @@ mod aggregates;
 mod exits;
 mod payload;
 mod sync;
+mod xmss;
 
 use bls::Signature;
 use eth::{DomainType, Hash32, SignatureBytes, SignedProposal, Slot, epoch_root, signing_root};
@@ -109,7 +110,7 @@ impl ChainState {
             let root = signing_root(object_root, self.spec.domain(purpose, epoch));
             Claim { keys: vec![key], root, signature }
         };
-        let randao_reveal = signed.proposal().randao_reveal();
+        let randao_reveal = signed.proposal().randao_reveal().signature().unwrap_or_default();
         Ok(BlockClaims {
             block: claim(signed.block_root(), DomainType::BeaconProposer, signed.signature()),
             randao: claim(epoch_root(epoch), DomainType::Randao, randao_reveal),
@@ -200,7 +201,7 @@ fn block(
         execution: payload.own,
         promised: payload.promised,
         payload_positions: payload.positions,
-        randao_mix: mix(parent.randao_mix, signed.proposal().randao_reveal()),
+        randao_mix: mix(parent.randao_mix, signed.proposal().randao_reveal().signature().unwrap_or_default()),
         target_votes: votes.targets,
         included: votes.included,
         head_votes: votes.heads,

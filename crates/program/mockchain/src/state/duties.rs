@@ -1,15 +1,27 @@
 //! Duties, as the Beacon API returns them.
 
+use std::sync::Arc;
+
 use eth::{AttesterDuty, Epoch, ProposerDuty, PtcDuty, Root, Slot, SyncDuty, ValidatorIndex};
 
 use super::super::constants::{CLOCK_DISPARITY_NS, EPOCHS_KEPT};
 use super::super::rejection::Rejection;
+use super::super::schedule::SyncCommittee;
 use super::ChainState;
 
 impl ChainState {
     pub(crate) fn attesters(&self, slot: Slot) -> Vec<ValidatorIndex> {
         let committees = self.committees(slot);
         committees.indices().flat_map(|committee| committees.members(slot, committee).to_vec()).collect()
+    }
+
+    /// The sync committee whose messages of `slot` a block can include.
+    pub(crate) fn sync_committee_due(&self, slot: Slot) -> Arc<SyncCommittee> {
+        if self.is_beyond_bls_blocks(slot) {
+            Arc::default()
+        } else {
+            self.schedule.sync_committee_signing(slot)
+        }
     }
 
     /// The attester duties of these validators. Unknown and exited ones have none.
@@ -79,7 +91,7 @@ impl ChainState {
         let period = self.spec.epochs_per_sync_committee_period;
         let last = Epoch((now.0 / period + 2) * period - 1);
         check_between(Epoch(now.0.saturating_sub(EPOCHS_KEPT)), epoch, last)?;
-        if self.scenario.hides_sync_duties {
+        if self.scenario.hides_sync_duties || !self.spec.fork_at(epoch).has_bls() {
             return Ok(Vec::new());
         }
 
@@ -122,7 +134,10 @@ impl ChainState {
 
     pub(crate) fn check_duty_epoch(&self, now_ns: i64, epoch: Epoch) -> Result<(), Rejection> {
         let now = self.epoch_at(now_ns.saturating_add(CLOCK_DISPARITY_NS));
-        check_between(Epoch(now.0.saturating_sub(EPOCHS_KEPT)), epoch, Epoch(now.0 + 1))
+        check_between(Epoch(now.0.saturating_sub(EPOCHS_KEPT)), epoch, Epoch(now.0 + 1))?;
+
+        let is_known = self.spec.fork_at(epoch).has_bls() || self.has_crossed_izar();
+        if is_known { Ok(()) } else { Err(Rejection::DutiesAwaitIzar) }
     }
 }
 

@@ -32,6 +32,7 @@ impl ValidatorMessage for SignedVoluntaryExit {
         if state.exits.get(&validator).is_some_and(|known| known.signed == *self) {
             return Ok(Vec::new());
         }
+        state.require_bls()?;
         let claim = state.exit_claim(self).ok_or(Rejection::UnknownValidator(validator))?;
         if self.message.epoch > state.epoch_at(arrived_ns) {
             return Err(Rejection::ExitTooEarly(self.message.epoch));

@@ -1,6 +1,6 @@
 //! Moves the next fork to an earlier epoch when the operator requests it during a rehearsal (a practice run on the mock chain).
 
-use eth::{Epoch, FAR_FUTURE_EPOCH, ScheduledFork, Slot};
+use eth::{Epoch, FAR_FUTURE_EPOCH, Fork, ScheduledFork, Slot};
 
 use super::ChainState;
 
@@ -16,8 +16,11 @@ impl ChainState {
         // Proposers announce their preferences in the whole epoch before the fork.
         let earliest = Epoch(detected_in.0 + 2);
 
+        // Izar gets its date only once a validator can survive it.
+        let is_izar_next =
+            self.spec.fork_at(present) == Fork::Heze && !self.requests.pq_registrations.is_empty();
         let is_ahead =
-            |scheduled: &&mut ScheduledFork| present < scheduled.epoch && scheduled.epoch != FAR_FUTURE_EPOCH;
+            |it: &&mut ScheduledFork| present < it.epoch && (it.epoch != FAR_FUTURE_EPOCH || is_izar_next);
         let next = self.spec.forks.iter_mut().find(is_ahead)?;
         if earliest < next.epoch {
             next.epoch = earliest;

@@ -112,6 +112,7 @@ impl ChainState {
         self.payload_pool.forget_before(unincludable);
         self.forget_preferences_before(last(1));
         self.known.forget_before(unincludable);
+        self.xmss.forget_before(self.spec.first_slot(ancient));
         self.built.retain(|_, proposal| proposal.slot() >= unincludable);
         self.messages.forget_before(self.spec.first_slot(ancient), ancient);
     }

@@ -37,7 +37,8 @@ impl ChainState {
     }
 
     fn other_block(&mut self, node: BeaconNode, slot: Slot) -> Option<Block> {
-        let (randao_reveal, graffiti) = (SignatureBytes::INFINITY, Graffiti([0xF0; 32]));
+        let (randao_reveal, graffiti) =
+            (super::RandaoReveal::Signature(SignatureBytes::INFINITY), Graffiti([0xF0; 32]));
         let request = BlockRequest {
             node,
             slot,

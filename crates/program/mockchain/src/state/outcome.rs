@@ -18,7 +18,7 @@ const TARGET_AGGREGATORS: usize = 16;
 impl ChainState {
     /// Returns the slot's expected duties, and which of them have been performed so far.
     pub(crate) fn slot_outcome(&self, slot: Slot) -> SlotOutcome {
-        let sync = self.schedule.sync_committee_signing(slot);
+        let sync = self.sync_committee_due(slot);
         let next = self.tree.canonical(Slot(slot.0.saturating_add(1)));
         let included = next.map(|block| &block.sync_positions[..]);
         let right_head = self.tree.ancestor(&self.tree.head().root, slot).map(|block| block.root);
@@ -44,6 +44,10 @@ impl ChainState {
     }
 
     pub(super) fn aggregates_of(&self, slot: Slot) -> Vec<AggregateOutcome> {
+        if !self.spec.has_bls(slot) {
+            return Vec::new();
+        }
+
         let committees = self.committees(slot);
         let outcomes =
             |committee| self.aggregate_outcomes(slot, committee, committees.members(slot, committee));
@@ -51,7 +55,7 @@ impl ChainState {
     }
 
     pub(super) fn contributions_of(&self, slot: Slot) -> Vec<ContributionOutcome> {
-        let sync = self.schedule.sync_committee_signing(slot);
+        let sync = self.sync_committee_due(slot);
         let outcomes =
             |part| self.contribution_outcomes(slot, part, sync.subcommittee(part).unwrap_or_default());
         SyncCommittee::subcommittees().flat_map(outcomes).collect()
@@ -90,7 +94,10 @@ impl ChainState {
             return Vec::new();
         };
         let positions = self.schedule.payload_committee(slot);
-        let next = self.tree.canonical(Slot(slot.0 + 1)).filter(|next| next.header.parent_root == root);
+        let next = self
+            .tree
+            .canonical(Slot(slot.0 + 1))
+            .filter(|next| next.header.parent_root == root && !self.is_beyond_bls_blocks(slot));
         let included =
             next.map(|next| next.payload_positions.iter().filter_map(|position| positions.get(*position)));
         let included: Option<BTreeSet<&ValidatorIndex>> = included.map(Iterator::collect);

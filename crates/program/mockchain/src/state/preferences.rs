@@ -74,9 +74,14 @@ impl ChainState {
     }
 
     /// Returns the fee recipient for a validator's block in `slot`, if known. Since Gloas it comes from the proposer preferences. Before
-    /// Gloas, the validator's client must have sent it in that epoch or the previous two.
+    /// Gloas, and in Izar's first slot, the validator's client must have sent it in that epoch or the previous two.
     pub(crate) fn fee_recipient(&self, validator: ValidatorIndex, slot: Slot) -> Option<Address> {
-        if self.fork_of(slot) >= Fork::Gloas { self.preferred(slot) } else { self.prepared(validator, slot) }
+        let begins_izar = self.spec.has_bls(Slot(slot.0.saturating_sub(1))) != self.spec.has_bls(slot);
+        if self.fork_of(slot) >= Fork::Gloas && !begins_izar {
+            self.preferred(slot)
+        } else {
+            self.prepared(validator, slot)
+        }
     }
 
     pub(super) fn forget_preferences_before(&mut self, epoch: Epoch) {

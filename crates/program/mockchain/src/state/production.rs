@@ -2,26 +2,44 @@
 
 mod packing;
 
+use eth::izar::VrfProof;
 use eth::{
-    Address, DomainType, Fork, Graffiti, Proposal, Root, SignatureBytes, SignedProposal, Slot,
-    ValidatorIndex, epoch_root, signing_root,
+    Address, Container as _, DomainType, Fork, Graffiti, Proposal, Root, SignatureBytes, SignedProposal,
+    Slot, ValidatorIndex, epoch_root, signing_root,
 };
+use serde::{Deserialize, Deserializer, de};
 
 use super::super::beacon_node::{BeaconNode, UNKNOWN_PARENT, WRONG_FEE_RECIPIENT};
 use super::super::builders::Builder;
 use super::super::constants::UNPREPARED_FEE_RECIPIENT;
-use super::super::contents::{Filling, PayloadVotes, Plan};
+use super::super::contents::{Filling, PayloadVotes, Plan, XmssParts};
 use super::super::fault::BuildFault;
 use super::super::rejection::Rejection;
 use super::super::tree::Block;
 use super::ChainState;
 use super::message::Claim;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
+pub(crate) enum RandaoReveal {
+    Signature(SignatureBytes),
+    VrfProof(VrfProof),
+}
+
+impl<'de> Deserialize<'de> for RandaoReveal {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RandaoReveal, D::Error> {
+        let bytes: Vec<u8> = const_hex::serde::deserialize(deserializer)?;
+        match SignatureBytes::try_from(&bytes[..]) {
+            Ok(signature) => Ok(RandaoReveal::Signature(signature)),
+            Err(_) => VrfProof::from_ssz(&bytes).map(RandaoReveal::VrfProof).map_err(de::Error::custom),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
 pub(crate) struct BlockRequest {
     pub(crate) node: BeaconNode,
     pub(crate) slot: Slot,
-    pub(crate) randao_reveal: SignatureBytes,
+    pub(crate) randao_reveal: RandaoReveal,
     pub(crate) graffiti: Graffiti,
     /// The Beacon API's `builder_boost_factor`: the percentage by which to multiply a builder's bid before comparing it with the local
     /// payload. The mock chain only distinguishes 0, which rules out a builder's block.
@@ -31,12 +49,12 @@ pub(crate) struct BlockRequest {
 }
 
 impl ChainState {
-    /// Returns the slot's proposer, and the RANDAO reveal to verify. Fails unless the requested slot is the current one.
+    /// Returns the slot's proposer, and the RANDAO reveal to verify, unless that is a valid VRF proof. Fails unless the requested slot is the current one.
     pub(crate) fn randao_claim(
         &self,
         now_ns: i64,
         request: &BlockRequest,
-    ) -> Result<(ValidatorIndex, Claim), Rejection> {
+    ) -> Result<(ValidatorIndex, Option<Claim>), Rejection> {
         let slot = request.slot;
         self.check_begun(now_ns, slot)?;
         if slot < self.slot_at(now_ns) || slot == Slot(0) {
@@ -45,13 +63,20 @@ impl ChainState {
         let proposer = self.schedule.proposer(slot);
         let epoch = self.spec.epoch_of(slot);
         let root = signing_root(epoch_root(epoch), self.spec.domain(DomainType::Randao, epoch));
-        Ok((proposer, Claim { keys: vec![self.key(proposer)?], root, signature: request.randao_reveal }))
+        let claim = match (&request.randao_reveal, self.spec.has_bls(slot)) {
+            (&RandaoReveal::Signature(signature), true) => {
+                Some(Claim { keys: vec![self.key(proposer)?], root, signature })
+            }
+            (RandaoReveal::VrfProof(proof), false) if self.is_reveal(proposer, slot, proof) => None,
+            _ => Some(Claim { keys: vec![self.key(proposer)?], root, signature: SignatureBytes::ZERO }),
+        };
+        Ok((proposer, claim))
     }
 
     /// Selects the contents of a new block on top of the beacon node's head, including all pending messages. The RANDAO reveal must be
     /// valid.
     pub(crate) fn plan(&self, now_ns: i64, request: &BlockRequest) -> Result<Plan, Rejection> {
-        let BlockRequest { node, slot, randao_reveal, graffiti, .. } = *request;
+        let BlockRequest { node, slot, graffiti, .. } = *request;
         let parent = self.parent_for(self.head_at(&node, now_ns), slot).ok_or(Rejection::TooLate(slot))?;
         let proposer_index = self.schedule.proposer(slot);
         let built_for = self.built_for(proposer_index, request);
@@ -63,7 +88,15 @@ impl ChainState {
                 (Some(BuildFault::WrongFeeRecipient), _) => (parent.root, WRONG_FEE_RECIPIENT),
                 (_, fee_recipient) => (parent.root, fee_recipient),
             };
+        let aggregates = self.waiting_votes(slot, parent, &self.finality_after(parent, slot)?);
+        let (randao_reveal, reveal) = match &request.randao_reveal {
+            RandaoReveal::Signature(signature) => (*signature, VrfProof::default()),
+            RandaoReveal::VrfProof(proof) => (SignatureBytes::ZERO, proof.clone()),
+        };
+        let signatures = || aggregates.iter().map(|aggregate| self.xmss_signatures(aggregate)).collect();
+
         Ok(Plan {
+            xmss: (!self.spec.has_bls(slot)).then(|| XmssParts { reveal, signatures: signatures() }),
             fork: self.fork_of(slot),
             slot,
             proposer_index,
@@ -71,7 +104,7 @@ impl ChainState {
             parent_state_root: parent.header.state_root,
             randao_reveal,
             graffiti,
-            aggregates: self.waiting_votes(slot, parent, &self.finality_after(parent, slot)?),
+            aggregates,
             exits: self.waiting_exits(&parent.root),
             sync: self.waiting_sync(slot, parent),
             payload_votes: self.waiting_payload_votes(slot, parent),
@@ -122,7 +155,8 @@ impl ChainState {
 
     /// Returns the fee recipient if a builder builds the requested block, or `None` if the beacon node builds it.
     fn built_for(&self, proposer: ValidatorIndex, request: &BlockRequest) -> Option<Address> {
-        let wanted = self.scenario.builder && request.builder_boost_factor > 0;
+        let wanted =
+            self.scenario.builder && request.builder_boost_factor > 0 && self.spec.has_bls(request.slot);
         if self.fork_of(request.slot) >= Fork::Gloas {
             return self.preferred(request.slot).filter(|_| wanted);
         }

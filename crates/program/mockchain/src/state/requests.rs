@@ -14,8 +14,8 @@ use super::stakes::{COMPOUNDING, PendingDeposit};
 pub(crate) struct PqRegistration {
     validator_index: ValidatorIndex,
     #[serde(with = "const_hex::serde")]
-    pq_data: [u8; 80],
-    target_index: ValidatorIndex,
+    pub(super) pq_data: [u8; 80],
+    pub(super) target_index: ValidatorIndex,
     #[serde(with = "eth::quoted_u64")]
     sweep_threshold: u64,
     slot: Slot,
@@ -60,6 +60,7 @@ impl ChainState {
         key: PublicKeyBytes,
         (mut pq_data, sweep_threshold): ([u8; 80], u16),
     ) -> Result<(), Rejection> {
+        self.require_bls()?;
         let validator_index = self.owned(now_ns, from, key)?;
         let mut others =
             self.requests.pq_registrations.iter().filter(|other| other.validator_index != validator_index);
@@ -88,6 +89,10 @@ impl ChainState {
         self.requests.pq_registrations.retain(|other| other.validator_index != validator_index);
         self.requests.pq_registrations.push(registration);
         Ok(())
+    }
+
+    pub(super) fn pq_registration(&self, validator: ValidatorIndex) -> Option<&PqRegistration> {
+        self.requests.pq_registrations.iter().find(|it| it.validator_index == validator)
     }
 
     pub(crate) fn requests(&self) -> &Requests {

@@ -55,7 +55,7 @@ impl ChainState {
     /// Returns each sync committee member's reward or penalty for a block, summed over its positions, in Gwei.
     pub(crate) fn sync_rewards(&self, block: &Block) -> BTreeMap<ValidatorIndex, i64> {
         let mut rewards = BTreeMap::new();
-        if block.root == self.tree.genesis() {
+        if block.root == self.tree.genesis() || !self.spec.has_bls(block.header.slot) {
             return rewards;
         }
         let committee = self.schedule.sync_committee(self.spec.epoch_of(block.header.slot));
@@ -113,7 +113,7 @@ impl ChainState {
             }
         }
         for ((index, stake), one) in (0..).map(ValidatorIndex).zip(&mut self.stakes).zip(&mut all) {
-            if self.schedule.is_active(index, epoch) {
+            if self.schedule.is_active(index, epoch) && !self.schedule.rests(index, epoch) {
                 one.increments = (stake.effective / GWEI_PER_ETH) as u16;
                 stake.add(one.rewards().iter().sum());
             }

@@ -49,7 +49,7 @@ impl Stake {
         self.balance = self.balance.saturating_add_signed(gwei);
     }
 
-    pub(super) fn compounds(&self) -> bool {
+    pub(crate) fn compounds(&self) -> bool {
         self.credentials.0[0] == COMPOUNDING
     }
 
@@ -123,6 +123,7 @@ impl ChainState {
         now_ns: i64,
         deposits: &[(DepositData, bool)],
     ) -> Result<usize, Rejection> {
+        self.require_bls()?;
         if self.validators.len() + self.deposits.len() + deposits.len() > VALIDATORS_AT_MOST {
             return Err(Rejection::TooManyDeposits(VALIDATORS_AT_MOST));
         }
@@ -174,6 +175,11 @@ impl ChainState {
             self.stakes[known.0 as usize].balance += deposit.amount;
             return;
         }
+        // The old contract's deposits are refunded.
+        if self.has_crossed_izar() {
+            return;
+        }
+
         let key = PublicKey::from_bytes(deposit.pubkey.as_bytes()).expect("it has verified a signature");
         let (credentials, balance) = (deposit.withdrawal_credentials, deposit.amount);
         let stake =

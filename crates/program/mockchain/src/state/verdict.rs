@@ -26,7 +26,7 @@ impl ChainState {
                 self.attesters(slot).into_iter().map(|one| (Duty::Attestation, one, has_attested(one))),
             );
             let has_signed = |member| self.messages.sync_message(slot, member).is_some();
-            let members = self.schedule.sync_committee_signing(slot).members();
+            let members = self.sync_committee_due(slot).members();
             duties.extend(members.into_iter().map(|one| (Duty::SyncMessage, one, has_signed(one))));
             // The aggregators of large committees are known only when their messages come.
             let aggregates =

@@ -34,7 +34,7 @@ async fn a_block_is_made_signed_taken_and_becomes_the_head() {
         let signed = driver.block(1, 7).await;
         assert_eq!(signed.proposal().fee_recipient(), fee_recipient);
         assert_eq!(signed.proposal().graffiti().0, [7; 32]);
-        assert_eq!(signed.proposal().randao_reveal(), driver.randao(proposer, 1));
+        assert_eq!(signed.proposal().randao_reveal(), driver.randao(proposer, 1).into());
         assert_eq!(signed.proposal().proposer_index(), proposer);
         driver.at(1, 50);
         assert_eq!(driver.publish_block(&signed).await.0, 200);

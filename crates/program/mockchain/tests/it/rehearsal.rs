@@ -15,7 +15,7 @@ const OURS: u64 = 8;
 const OWNER: Address = Address([7; 20]);
 
 async fn start() -> Driver {
-    start_at(LocalForks::LATEST).await
+    start_at(LocalForks::HEZE).await
 }
 
 async fn start_at(forks: LocalForks) -> Driver {

@@ -82,7 +82,10 @@ impl ChainClient {
     }
 
     fn begin_requests(&self, epoch: Epoch) -> DutyRequests {
-        let mut kinds = vec![DutyKind::Proposer, DutyKind::Attester, DutyKind::SyncMessage];
+        let mut kinds = vec![DutyKind::Proposer, DutyKind::Attester];
+        if self.config.spec.fork_at(epoch).has_bls() {
+            kinds.push(DutyKind::SyncMessage);
+        }
         if self.config.spec.fork_at(epoch) >= Fork::Gloas {
             kinds.push(DutyKind::PayloadAttestation);
         }
@@ -127,6 +130,7 @@ impl ChainClient {
         let epoch = requests.epoch;
         let indices = self.indices().await;
         match &indices {
+            Some(_) if !self.has_bls() => {}
             Some(indices) => {
                 let validators = indices.keys().copied().collect();
                 tokio::spawn(self.clone().subscribe_next_sync_members(epoch, validators));
@@ -234,6 +238,7 @@ impl ChainClient {
         if is_new(DutyKind::Attester) {
             self.subscribe_attesters(duties.epoch, &duties.attesters);
             self.note_committee_positions(duties);
+            self.count_attesters(duties);
         }
     }
 

@@ -50,7 +50,8 @@ impl ChainClient {
         let store = self.config.complete_exits.clone();
         let epoch = exit.message.epoch;
         // A removed validator may belong to somebody else by now.
-        let is_ours = self.config.fee_recipients.contains_key(&key);
+        // From Izar on, every signed exit is void.
+        let is_ours = self.config.fee_recipients.contains_key(&key) && self.has_bls();
         let is_wanted =
             is_ours && spawn_blocking(move || !store.is_dropped(&key, epoch)).await.unwrap_or(false);
         if !is_wanted {

@@ -125,7 +125,9 @@ impl ChainClient {
     pub(crate) fn allowed_recipients(&self, key: &GroupKey, slot: Slot) -> Option<Vec<Address>> {
         match self.state.fees.changed.lock().get(key) {
             Some(changed) => Some(changed.recipients_in(self.config.spec.epoch_of(slot))),
-            None => Some(vec![*self.config.fee_recipients.get(key)?]),
+            None => Some(vec![
+                self.config.fee_recipients.get(key).copied().or_else(|| self.joining_recipient(key))?,
+            ]),
         }
     }
 
@@ -135,7 +137,9 @@ impl ChainClient {
     /// should name the missing preferences as the cause. By the time of that report the slot's preferences are pruned anyway, so their
     /// absence has to be noted now.
     pub(crate) fn note_lack_of_preferences(&self, slot: Slot) {
-        if self.config.preferences.preferred().latest(slot).is_none() {
+        if self.config.preferences.preferred().latest(slot).is_none()
+            && self.xmss_preferences(slot..=slot).is_empty()
+        {
             let mut slots = self.state.fees.without_preferences.lock();
             slots.retain(|earlier| earlier.0 + 2 * self.config.spec.slots_per_epoch > slot.0);
             slots.insert(slot);

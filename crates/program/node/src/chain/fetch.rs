@@ -171,15 +171,31 @@ impl ChainClient {
         client: &Client,
         slot: Slot,
         key: GroupKey,
-        randao_reveal: eth::SignatureBytes,
+        randao_reveal: eth::Reveal,
         boost: u64,
     ) -> Result<ProducedBlock, beacon::Error> {
         let ChainConfig { graffiti, spec, .. } = &*self.config;
         let graffiti = graffiti.get(&key).copied();
-        if spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas {
-            client.produce_block(spec.preset, slot, randao_reveal, graffiti, boost).await
-        } else {
-            self.produce_gloas_block(client, slot, randao_reveal, graffiti, boost).await
+        match randao_reveal {
+            eth::Reveal::Signature(reveal) if spec.fork_at_slot(slot) < Fork::Gloas => {
+                client.produce_block(spec.preset, slot, reveal, graffiti, boost).await
+            }
+            eth::Reveal::Signature(reveal) => {
+                self.produce_gloas_block(client, slot, reveal, graffiti, boost).await
+            }
+            // No format exists yet for asking builders directly, so the bids come from the network.
+            eth::Reveal::VrfProof(_) => {
+                let no_reveal = || beacon::Error::Failed { request: "proposal", failures: Vec::new() };
+                let proof = self.vrf_proof(key, slot).await.ok_or_else(no_reveal)?;
+                let bids = eth::BuilderConfig {
+                    min_bid: self.config.builders.min_bid,
+                    builder_boost_factor: boost,
+                    ..Default::default()
+                };
+
+                self.note_lack_of_preferences(slot);
+                client.produce_block_v4(spec, slot, proof, graffiti, &bids).await
+            }
         }
     }
 

@@ -31,6 +31,8 @@ const BLOCKS_A_SLOT: usize = 3;
 /// An attestation is reported as not included if no block has included it within this many slots after its own slot. A later inclusion
 /// corrects that report.
 const GRACE_SLOTS: u64 = 2;
+/// From Izar on, a block has only 96 places for validators outside the core, so they queue after missed slots.
+const ORBIT_GRACE_SLOTS: u64 = 6;
 
 /// Tracks one duty's attestations or sync committee messages that were published but are not in a block yet.
 pub(super) struct Awaited {
@@ -63,6 +65,12 @@ impl ChainClient {
                 self.await_block(duty, block.block_root());
                 return;
             }
+            Publication::Xmss(duty::XmssPublication::Attestations(all)) => {
+                all.iter().map(|it| it.attester_index).collect()
+            }
+            Publication::Xmss(duty::XmssPublication::Block(block)) => {
+                return self.await_block(duty, block.proposal().block_root());
+            }
             _ => return,
         };
         let accepted = (0..).zip(validators).filter(|(position, _)| !refused.contains(position));
@@ -89,7 +97,10 @@ impl ChainClient {
             let slot = pace.next_slot().await;
             // No block includes an attestation from before the previous epoch.
             let oldest = spec.first_slot(Epoch(spec.epoch_of(slot).0.saturating_sub(1)));
-            self.awaited().retain(|duty, _| duty.slot >= oldest);
+            // Nor does a block of Izar include one from before that fork.
+            self.awaited().retain(|duty, awaited| {
+                duty.slot >= oldest && spec.has_bls(duty.slot) == spec.has_bls(awaited.next)
+            });
             let Some(head) = self.head() else {
                 continue;
             };
@@ -151,7 +162,8 @@ impl ChainClient {
                     awaited.validators.remove(voter);
                 }
                 let found = awaited_before - awaited.validators.len();
-                let is_overdue = is_last || slot.0 > duty.slot.0 + GRACE_SLOTS;
+                let grace = if self.config.spec.has_bls(slot) { GRACE_SLOTS } else { ORBIT_GRACE_SLOTS };
+                let is_overdue = is_last || slot.0 > duty.slot.0 + grace;
                 let left_out = if is_overdue { awaited.validators.len() } else { 0 };
                 self.config.status.update(|state| {
                     state.history.note_inclusion(duty, |inclusion| inclusion.add(slot, found, left_out))

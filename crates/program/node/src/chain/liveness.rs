@@ -49,7 +49,8 @@ impl ChainClient {
         epoch: Epoch,
         synced: &[usize],
     ) -> Option<BTreeMap<ValidatorIndex, GroupKey>> {
-        let keys: Vec<_> = self.config.fee_recipients.keys().map(|key| key.0).collect();
+        let mut keys = self.run_validators();
+        keys.retain(|key| self.has_bls() || self.pq_key_of(&GroupKey(*key)).is_some());
         let mut failure = None;
         for &position in synced {
             match self.config.client.at(position).validators_in_background(&keys).await {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use beacon::api::IndexedFailure;
 use beacon::{Client, Problem};
 use diagnosis::attempts::Fault;
-use duty::{Assignment, Duty, DutyKind, Input, Publication};
+use duty::{Assignment, Duty, DutyKind, Input, Publication, XmssPublication as Xmss};
 use eth::{SignedVoluntaryExit, Slot};
 use retry::{Backoff, Priority, RetryPolicy};
 use tokio::sync::mpsc;
@@ -107,7 +107,7 @@ impl ChainClient {
         until: Instant,
     ) -> Result<(), beacon::Error> {
         // The client repeats these at each endpoint.
-        if matches!(what, Publication::Block(_) | Publication::Payload(_)) {
+        if is_block_or_payload(what) {
             return self.submit(duty.slot, assignments, what, until).await;
         }
 
@@ -164,7 +164,7 @@ impl ChainClient {
     /// Logs a failure to publish. For most messages this is at most a warning, because every peer publishes the same message. For a block
     /// or payload it can be an error, because this node may have the only full copy.
     fn log_unpublished(&self, duty: Duty, what: &Publication, error: &beacon::Error) {
-        let is_shared = !matches!(what, Publication::Block(_) | Publication::Payload(_));
+        let is_shared = !is_block_or_payload(what);
         match (is_shared, self.config.client.are_all_unwell()) {
             (true, true) => {
                 tracing::debug!(topic = "bcast", %duty, %error, "Not publishing: no healthy beacon node")
@@ -212,6 +212,23 @@ impl ChainClient {
             Publication::ProposerPreferences(preferences) => {
                 self.submit_preferences(fork(), assignments, preferences).await
             }
+            Publication::Xmss(Xmss::Attestations(all)) => client.submit_attestations(fork(), all).await,
+            Publication::Xmss(Xmss::Block(block)) => {
+                self.remembering_results(&client, Duty::new(slot, DutyKind::Proposer))
+                    .submit_xmss_block(block, until)
+                    .await
+            }
+            Publication::Xmss(Xmss::Payload(payload)) => {
+                self.remembering_results(&client, Duty::new(slot, DutyKind::Payload))
+                    .submit_xmss_payload(payload, until)
+                    .await
+            }
+            Publication::Xmss(Xmss::PayloadAttestations(votes)) => {
+                client.submit_payload_attestations(fork(), votes).await
+            }
+            Publication::Xmss(Xmss::ProposerPreferences(all)) => {
+                self.submit_xmss_preferences(fork(), all).await
+            }
             Publication::BuilderRequests(requests) => {
                 self.submit_builder_requests(fork(), assignments, requests);
                 Ok(())
@@ -250,7 +267,14 @@ fn part_of(what: &Publication, indices: &[usize]) -> Option<Publication> {
         Publication::PayloadAttestations(items) => {
             Some(Publication::PayloadAttestations(at_indices(items, indices)))
         }
+        Publication::Xmss(Xmss::Attestations(items)) => {
+            Some(Publication::Xmss(Xmss::Attestations(at_indices(items, indices))))
+        }
+        Publication::Xmss(Xmss::PayloadAttestations(items)) => {
+            Some(Publication::Xmss(Xmss::PayloadAttestations(at_indices(items, indices))))
+        }
         Publication::Block(_)
+        | Publication::Xmss(_)
         | Publication::Payload(_)
         | Publication::Exit(_)
         | Publication::ProposerPreferences(_)
@@ -259,6 +283,15 @@ fn part_of(what: &Publication, indices: &[usize]) -> Option<Publication> {
 }
 
 /// Returns the items at `indices`. The indices come from a beacon node, so any that are out of range are skipped.
+fn is_block_or_payload(what: &Publication) -> bool {
+    matches!(
+        what,
+        Publication::Block(_)
+            | Publication::Payload(_)
+            | Publication::Xmss(Xmss::Block(_) | Xmss::Payload(_))
+    )
+}
+
 fn at_indices<T: Clone>(items: &[T], indices: &[usize]) -> Vec<T> {
     indices.iter().filter_map(|index| items.get(*index)).cloned().collect()
 }

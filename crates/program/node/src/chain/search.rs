@@ -147,7 +147,13 @@ impl ChainClient {
         }
 
         let (duty_slots, since) = search.select(self.duty_slots(client, search.since, head_slot).await?);
-        let mut result = SearchResult { since, head, head_slot, attestations: Vec::new() };
+        let mut result = SearchResult {
+            since,
+            head,
+            head_slot,
+            attestations: Vec::new(),
+            first_duty: duty_slots.first().copied(),
+        };
         let Some(&first_duty) = duty_slots.first() else { return Ok(result) };
 
         let mut committees = BTreeMap::new();

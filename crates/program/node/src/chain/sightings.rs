@@ -15,29 +15,36 @@ use super::{ChainClient, inclusion};
 /// In how many slots a verification is tried while requests fail.
 const ATTEMPTS: usize = 3;
 
-struct Claim {
-    keys: Vec<PublicKeyBytes>,
-    signing_root: Root,
-    signature: SignatureBytes,
+enum Claim {
+    Bls { keys: Vec<PublicKeyBytes>, signing_root: Root, signature: SignatureBytes },
+    Xmss { key: threshold_xmss::PublicKey, signing_root: Root, signature: Vec<u8> },
 }
 
 impl Claim {
-    /// The chain has validated the keys and their proofs of possession.
     fn holds(&self) -> bool {
-        let keys: Result<Vec<_>, _> =
-            self.keys.iter().map(|key| PublicKey::from_verified_bytes(&key.0)).collect();
-        let (Ok(keys), Ok(signature)) = (keys, Signature::from_bytes(&self.signature.0)) else {
-            return false;
-        };
-        bls::fast_aggregate_verify(&self.signing_root.0, &keys, &signature)
+        match self {
+            Claim::Xmss { key, signing_root, signature } => key.has_signed(*signing_root, signature),
+            Claim::Bls { keys, signing_root, signature } => {
+                let keys: Result<Vec<_>, _> =
+                    keys.iter().map(|key| PublicKey::from_verified_bytes(&key.0)).collect();
+                let (Ok(keys), Ok(signature)) = (keys, Signature::from_bytes(&signature.0)) else {
+                    return false;
+                };
+                bls::fast_aggregate_verify(&signing_root.0, &keys, &signature)
+            }
+        }
     }
 }
 
 impl ChainClient {
     pub(super) async fn report_sighting(&self, sighting: Sighting) {
+        self.tell_engine(Input::Sighted(sighting)).await;
+    }
+
+    pub(crate) async fn tell_engine(&self, input: Input) {
         if let Some(engine) = self.state.engine.get() {
             // Sending fails only when the node stops.
-            let _ = engine.send(Input::Sighted(sighting)).await;
+            let _ = engine.send(input).await;
         }
     }
 
@@ -127,7 +134,18 @@ impl ChainClient {
 
         let signing_root =
             self.signing_root(root, DomainType::BeaconProposer, self.config.spec.epoch_of(slot));
-        Ok(Some(Claim { keys: vec![key.0], signing_root, signature: header.signature }))
+        Ok(match SignatureBytes::try_from(&header.signature[..]) {
+            Ok(signature) => Some(Claim::Bls { keys: vec![key.0], signing_root, signature }),
+            Err(_) => self.xmss_claim(key, signing_root, &header.signature),
+        })
+    }
+
+    fn xmss_claim(&self, validator: GroupKey, signing_root: Root, signature: &[u8]) -> Option<Claim> {
+        Some(Claim::Xmss {
+            key: self.pq_key_of(&validator)?.public_key,
+            signing_root,
+            signature: signature.to_vec(),
+        })
     }
 
     async fn attestation_claim(
@@ -148,14 +166,22 @@ impl ChainClient {
             .min_by_key(|(_, voters)| voters.len());
         let Some((aggregate, voters)) = smallest else { return Ok(None) };
 
+        let signing_root = self.signing_root(data.root(), DomainType::BeaconAttester, data.target.epoch);
+        let signature = match aggregate.signature() {
+            beacon::api::block::Signatures::Bls(signature) => *signature,
+            beacon::api::block::Signatures::Xmss(all) => {
+                let own = all.get(voters.iter().filter(|voter| **voter < validator).count());
+                return Ok(own.and_then(|signature| self.xmss_claim(key, signing_root, signature)));
+            }
+        };
+
         let mut known: BTreeMap<ValidatorIndex, PublicKeyBytes> = client.public_keys(&voters).await?;
         known.insert(validator, key.0);
         let Some(keys) = voters.iter().map(|voter| known.get(voter).copied()).collect() else {
             return Ok(None);
         };
 
-        let signing_root = self.signing_root(data.root(), DomainType::BeaconAttester, data.target.epoch);
-        Ok(Some(Claim { keys, signing_root, signature: aggregate.signature() }))
+        Ok(Some(Claim::Bls { keys, signing_root, signature }))
     }
 
     fn signing_root(&self, root: Root, domain: DomainType, epoch: Epoch) -> Root {

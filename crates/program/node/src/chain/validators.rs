@@ -106,7 +106,7 @@ impl ChainClient {
             tokio::spawn(self.clone().refresh_validators());
         }
         let known = self.known_indices();
-        let wait = match known.len() {
+        let wait = match self.own_indices().len() {
             0 => Duration::from_millis(self.config.spec.slot_duration_ms),
             count if count < self.config.fee_recipients.len() => WAIT_FOR_MORE,
             _ => return Some(known),
@@ -138,8 +138,10 @@ impl ChainClient {
         self.own_indices().iter().find(|(_, known)| *known == key).map(|(index, _)| *index)
     }
 
-    pub(super) fn known_indices(&self) -> BTreeMap<ValidatorIndex, GroupKey> {
-        BTreeMap::clone(&self.own_indices())
+    pub(crate) fn known_indices(&self) -> BTreeMap<ValidatorIndex, GroupKey> {
+        let mut indices = BTreeMap::clone(&self.own_indices());
+        self.keep_signable(&mut indices);
+        indices
     }
 
     pub(crate) fn own_indices(&self) -> Arc<BTreeMap<ValidatorIndex, GroupKey>> {
@@ -158,7 +160,7 @@ impl ChainClient {
 
     /// Fetches which validators of the cluster are on the chain, and sends their fee recipients to the beacon nodes.
     async fn refresh_validators(self) {
-        let keys: Vec<_> = self.config.fee_recipients.keys().map(|key| key.0).collect();
+        let keys = self.run_validators();
         let query = &self.state.validator_query;
         let mut response = self.config.client.validators_in_background(&keys).await;
         let follows_a_response = *query.has_response.borrow();
@@ -181,6 +183,14 @@ impl ChainClient {
     /// status`, and stops the duties of slashed validators. The response must contain only validators from the cluster lock, each at most
     /// once.
     pub(super) async fn take_validators(&self, response: &[Validator]) {
+        for validator in response {
+            validator
+                .details
+                .xmss_key
+                .into_iter()
+                .for_each(|key| self.note_key_on_chain(GroupKey(validator.pubkey), key));
+        }
+
         let validators = &self.state.validator_query.merge(response);
         let active = validators.iter().filter(|validator| validator.status.is_active()).count();
         self.config.metrics.active(active);

@@ -59,16 +59,24 @@ fn ceremonies(overview: &Overview) -> Vec<PqCeremony> {
         .collect()
 }
 
-/// Runs until the task is aborted. A node without such keys does nothing.
+/// Runs until the task is aborted. A node without such keys does nothing until Izar is scheduled.
 pub(super) async fn run(context: Arc<Context>, keys: Arc<PqKeys>) {
     let mut overview = keys.overview.subscribe();
-    let with_keys = async {
-        let _ = overview
-            .wait_for(|overview| !overview.ceremonies.is_empty() || !overview.errors.is_empty())
+    let has_any = |overview: &Overview| !overview.ceremonies.is_empty() || !overview.errors.is_empty();
+
+    let mut for_watching = overview.clone();
+    let watching = async {
+        let is_scheduled = context.spec.fork_epoch(eth::Fork::Izar).is_some();
+        let _ = for_watching
+            .wait_for(|overview| has_any(overview) || (is_scheduled && !overview.is_pending))
             .await;
-        tokio::join!(transport::run(&context, &overview), registrations::watch(&context, overview.clone()));
+        registrations::watch(&context, for_watching).await;
     };
-    tokio::join!(follow_keeper(&context, &keys), with_keys);
+    let carrying = async {
+        let _ = overview.wait_for(has_any).await;
+        transport::run(&context, &overview).await;
+    };
+    tokio::join!(follow_keeper(&context, &keys), watching, carrying);
 }
 
 async fn follow_keeper(context: &Context, keys: &PqKeys) {
@@ -77,6 +85,12 @@ async fn follow_keeper(context: &Context, keys: &PqKeys) {
         let request = Call::Overview(wanted.borrow_and_update().clone());
         let pause = match call(context, request).await {
             Reply::Overview(overview) => {
+                if context
+                    .chain
+                    .add_pq_keys(overview.ceremonies.values().flat_map(|summary| summary.keys.clone()))
+                {
+                    context.chain.tell_engine(duty::Input::Joined(context.chain.joining())).await;
+                }
                 log_stages(&keys.overview.borrow(), &overview);
                 let pause = pause_after(&overview);
                 keys.overview.send_if_modified(|known| std::mem::replace(known, overview) != *known);

@@ -186,6 +186,10 @@ impl RewardsQuery<'_> {
         known: &'c mut SyncCommittee,
     ) -> Result<&'c [ValidatorIndex], Unreported> {
         let period_of = |epoch: Epoch| epoch.0 / self.spec.epochs_per_sync_committee_period;
+        if !self.spec.fork_at(epoch).has_bls() {
+            return Ok(&[]);
+        }
+
         let period = period_of(epoch);
         let members = match known.take_if(|(known, _)| *known == period) {
             Some((_, members)) => members,

@@ -67,6 +67,13 @@ impl EndpointClaim {
             responses.extend(acknowledged);
         }
 
+        let now = chain.current_slot();
+        let soon = chain.xmss_preferences(Slot(now.0 + 1)..=Slot(now.0 + REMINDED_SLOTS));
+        if !soon.is_empty() {
+            responses
+                .extend(client.submit_proposer_preferences(chain.config.spec.fork_at_slot(now), &soon).await);
+        }
+
         let failure =
             responses.into_iter().find_map(|(endpoint, response)| Some((endpoint, response.err()?)));
         if chain.note_fees_acknowledged(position, failure.is_none()) == Acknowledged::AfterOutage {
@@ -94,7 +101,9 @@ impl EndpointClaim {
 impl ChainClient {
     pub(crate) fn fee_recipient(&self, key: &GroupKey) -> Option<Address> {
         let changed = self.config.registrations.changed_of(key).map(|one| one.message.fee_recipient);
-        changed.or_else(|| self.config.fee_recipients.get(key).copied())
+        changed
+            .or_else(|| self.config.fee_recipients.get(key).copied())
+            .or_else(|| self.joining_recipient(key))
     }
 
     /// Claims a beacon node, unless a send to it is in progress. Each is claimed separately, so that a slow one does not delay the others.
@@ -210,10 +219,11 @@ impl ChainClient {
     /// From Gloas on, the list is empty except shortly before a proposal. This is a compromise: some beacon nodes log a warning for every
     /// preparation request, while others still need preparations to build payloads.
     fn preparations(&self) -> Vec<ProposerPreparation> {
-        if self.is_gloas() && !self.proposes_soon() {
-            return Vec::new();
-        }
-        let indices = self.own_indices();
+        let indices = match self.indices_around_izar() {
+            Some(indices) => indices,
+            None if self.is_gloas() && !self.proposes_soon() => return Vec::new(),
+            None => self.known_indices(),
+        };
         let preparation = |(index, key): (&ValidatorIndex, &GroupKey)| {
             let fee_recipient = self.fee_recipient(key)?;
             Some(ProposerPreparation { validator_index: *index, fee_recipient })

@@ -28,6 +28,15 @@ const TIMEOUT_SLOTS: u64 = 2;
 const EPOCHS_AHEAD: u64 = 2;
 
 impl ChainClient {
+    pub(crate) async fn submit_xmss_preferences(
+        &self,
+        fork: Fork,
+        signed: &[eth::izar::SignedProposerPreferences],
+    ) -> Result<(), beacon::Error> {
+        self.keep_xmss_preferences(signed);
+        accepted_by_any(self.config.client.submit_proposer_preferences(fork, signed).await)
+    }
+
     /// Saves fully signed proposer preferences to disk, then sends them to every beacon node. `assignments` identifies the validator for
     /// each entry of `complete`, in the same order.
     pub(crate) async fn submit_preferences(
@@ -62,14 +71,7 @@ impl ChainClient {
                 Err(problem) => self.note_preferences_refusal(position, &first, problem),
             }
         }
-        if responses.iter().any(|(_, result)| result.is_ok()) {
-            return Ok(());
-        }
-        let failure = |(endpoint, result): (String, Result<(), _>)| {
-            result.err().map(|problem| EndpointFailure { endpoint, problem })
-        };
-        let failures = responses.into_iter().filter_map(failure).collect();
-        Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
+        accepted_by_any(responses)
     }
 
     /// Reports it if the cluster has fallen back from the network's gas limit to the registered one.
@@ -216,6 +218,20 @@ impl ChainClient {
             *known = reported;
         }
     }
+}
+
+fn accepted_by_any(responses: beacon::client::Acknowledgements) -> Result<(), beacon::Error> {
+    if responses.iter().any(|(_, result)| result.is_ok()) {
+        return Ok(());
+    }
+
+    let failure = |(endpoint, result): (String, Result<(), _>)| {
+        result.err().map(|problem| EndpointFailure { endpoint, problem })
+    };
+    Err(beacon::Error::Failed {
+        request: "submit_proposer_preferences",
+        failures: responses.into_iter().filter_map(failure).collect(),
+    })
 }
 
 fn log_schedule(schedule: &GasLimitSchedule) {

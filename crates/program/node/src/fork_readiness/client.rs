@@ -125,7 +125,7 @@ impl ChainClient {
     /// and `BuilderRequestAuth` messages. Slots that have already started are skipped, because the client may not have had time to sign.
     pub(crate) fn expect_client_proposals(&self, duties: &EpochDuties) {
         let spec = &self.config.spec;
-        if spec.fork_at(duties.epoch) < Fork::Gloas {
+        if !(Fork::Gloas..Fork::Izar).contains(&spec.fork_at(duties.epoch)) {
             return;
         }
         let first = spec.first_slot(duties.epoch).max(Slot(self.current_slot().0 + 1));

@@ -78,7 +78,7 @@ async fn a_beacon_node_needs_the_fork_and_its_routes() {
 async fn a_beacon_node_needs_every_fork_ahead() {
     let scene = Scene::scheduling(Fork::Gloas).await;
     let heze = eth::Epoch(u64::MAX - 1);
-    let spec = eth::LocalForks::LATEST.with(Fork::Heze, heze).apply(local_spec(Fork::Gloas));
+    let spec = eth::LocalForks::HEZE.with(Fork::Heze, heze).apply(local_spec(Fork::Gloas));
 
     let gap = test_beacon_node(&scene.chain.config.client, 0, &spec).await;
     assert!(matches!(gap, Some(Gap::BeaconNodeLacksFork(_, Fork::Heze, epoch)) if epoch == heze), "{gap:?}");

@@ -63,7 +63,8 @@ async fn read_events(inotify: &AsyncFd<OwnedFd>) -> io::Result<bool> {
     let mut ready = inotify.readable().await?;
     let mut buffer = [MaybeUninit::uninit(); 1_024];
     let mut events = inotify::Reader::new(inotify, &mut buffer);
-    let routine = [names::PEER_WATERMARKS, names::PEER_WATERMARKS_DRAFT].map(str::as_bytes);
+    let routine =
+        [names::PEER_WATERMARKS, names::PEER_WATERMARKS_DRAFT, names::WATCHED_EPOCH].map(str::as_bytes);
 
     let mut has_news = false;
     loop {

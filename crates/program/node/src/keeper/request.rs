@@ -69,6 +69,10 @@ pub(crate) enum Request {
     RemovedValidators,
     /// Drive the making and the repair of post-quantum keys. Only what the operator has approved is made.
     PqKeys(custody::pq_keys::Call),
+    /// Returns the complete post-quantum keys, without waiting for their seeds to be decrypted.
+    OwnPqKeys,
+    /// Signs with those keys, from Izar on.
+    PqSign(custody::pq_keys::SignCall),
     /// Record that this operator has left the cluster, and archive the node's key shares so that they are no longer used.
     Leave,
     /// Return the CPU time and log counters of the process that holds the key shares, for the node's metrics.
@@ -106,6 +110,8 @@ pub(crate) enum Response {
     ProposerConfig(Outcome),
     ExposedSecrets(Vec<String>),
     PqKeys(custody::pq_keys::Reply),
+    OwnPqKeys(Vec<custody::pq_keys::OwnKey>),
+    PqSign(custody::pq_keys::SignReply),
     /// Each with its last epoch in the cluster.
     RemovedValidators(BTreeMap<GroupKey, Option<eth::Epoch>>),
     /// The response to `Request::AwaitFileChange`. False if the keeper cannot watch the files, and has not waited.

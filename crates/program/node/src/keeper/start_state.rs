@@ -61,6 +61,7 @@ pub(super) fn decide(
         is_restored: precautions.is_restored,
         has_ceremony_keys: !ledger_setup::are_keys_split(&config.data) && lock.definition.imports() == 0,
         checks_gaps: config.checks_gaps(),
+        watched: store::pq_keys::watched_epoch(&config.data).filter(|_| !precautions.is_restored),
         ..StartState::default()
     })
 }

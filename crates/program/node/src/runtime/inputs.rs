@@ -23,10 +23,12 @@ impl Runtime {
         let now = clock.now();
         status.journal.happened(&input, spec.slot_at_ns(now.0), spec);
         status.update(|state| state.note_input(&input, engine, now, spec));
-        if let Some(own_signing) = &self.parts.own_signing
-            && let Input::Resolved(duties) = &input
-        {
-            own_signing.set_duties(duties);
+        match (&input, &self.parts.own_signing) {
+            (Input::Resolved(duties), _) if !spec.fork_at(duties.epoch).has_bls() => {
+                self.parts.pq_signer.set_duties(duties)
+            }
+            (Input::Resolved(duties), Some(own_signing)) => own_signing.set_duties(duties),
+            _ => {}
         }
         let from = if let Input::WatermarkReply { from, .. } = input { Some(from) } else { None };
         self.step_from(from, input);
@@ -113,6 +115,9 @@ impl Runtime {
             net::Event::Consensus { from, message } => {
                 self.step_from(Some(from), Input::Consensus { from, message })
             }
+            net::Event::Message { from, message: PeerMessage::Keeper { duty, messages } } => {
+                self.parts.pq_signer.receive(from, duty, messages)
+            }
             net::Event::Message { from, message } => {
                 if matches!(&message, PeerMessage::Status(status) if status.is_leaving)
                     && self.leaving_peers.insert(from)
@@ -135,6 +140,7 @@ impl Runtime {
             }
             net::Event::Connected(peer) => {
                 self.leaving_peers.remove(&peer);
+                self.parts.pq_signer.note_connected(peer);
                 self.parts.fee_updates.push(peer, PeerUpdate::Connected);
                 self.note_connected_peers();
                 self.step(Input::Connected(peer));

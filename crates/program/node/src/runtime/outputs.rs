@@ -77,11 +77,14 @@ impl Runtime {
             }
             Output::Subscribe(aggregators) => self.parts.chain.subscribe_aggregators(&aggregators),
             Output::Publish { duty, assignments, what } => {
-                if let duty::Publication::Block(block) = &what {
+                let block = match &what {
+                    duty::Publication::Block(block) => Some(block.proposal()),
+                    duty::Publication::Xmss(duty::XmssPublication::Block(block)) => Some(block.proposal()),
+                    _ => None,
+                };
+                if let Some(block) = block {
                     let (now, spec) = (self.parts.clock.now(), &self.parts.spec);
-                    self.parts
-                        .status
-                        .update(|state| state.note_signed_block(duty, block.proposal(), now, spec));
+                    self.parts.status.update(|state| state.note_signed_block(duty, block, now, spec));
                 }
                 let until = self.expiry(duty);
                 let inputs = self.result_sender.clone();
@@ -98,6 +101,21 @@ impl Runtime {
                     // The client may have closed its connection.
                     let _ = waiting.send(response);
                 }
+            }
+            Output::Reveal { slot, key } => {
+                let (chain, inputs) = (self.parts.chain.clone(), self.result_sender.clone());
+                self.tasks.spawn(async move {
+                    if let Some(proof) = chain.vrf_proof(key, slot).await {
+                        let _ = inputs
+                            .send(Input::Revealed { slot, key, root: eth::Container::root(&proof) })
+                            .await;
+                    }
+                });
+            }
+            Output::SignWithKeepers { duty, requests } => self.parts.pq_signer.sign(duty, requests),
+            Output::StoreWatched(epoch) => {
+                let data = self.parts.data.clone();
+                self.tasks.spawn_blocking(move || store::pq_keys::store_watched_epoch(&data, epoch));
             }
             Output::Consult { duty, value, request } => self.check_ledger(duty, value, request),
             Output::Permit { duty, request } => self.request_permit(duty, request),

@@ -150,6 +150,13 @@ impl Node {
         let fees = FeeState::load(config, membership, registrations.clone(), preferences.clone(), spec);
         let (fee_updates, updates) = PeerQueues::new(host.nodes());
         let chain = parts.build_chain_client(graffiti, registrations.clone(), preferences);
+        chain.state.keeper.get_or_init(|| keeper.clone());
+        if let Response::OwnPqKeys(keys) = keeper.request(Request::OwnPqKeys).await? {
+            chain.add_pq_keys(keys);
+        }
+        let (pq_signer, pq_signing) =
+            crate::pq_signing::PqSigner::new(chain.clone(), membership.me, host.nodes());
+
         let first_slot = unused_since.map(|since| eth::Slot(spec.slot_at_ns(since.0).0 + 1));
         let Signing { server, own, requests } =
             parts.start_signing(&chain, tls, first_slot, &mut registry).await?;
@@ -157,7 +164,9 @@ impl Node {
         let watermark_file = WatermarkFile::of(&config.data, membership.lock.lock_hash);
         let began = unused_since.unwrap_or_else(|| clock.now());
         let remembering = StartState { peer_memory: Some(watermark_file.load()), ..start.clone() };
-        let engine = Engine::new(settings::engine(config, membership, spec), &remembering, began);
+        let mut engine_config = settings::engine(config, membership, spec);
+        engine_config.validators.extend(chain.joining());
+        let engine = Engine::new(engine_config, &remembering, began);
         status.update(|state| {
             state.was_restored = start.is_restored;
             state.set_holds(engine.holds());
@@ -192,6 +201,7 @@ impl Node {
             status: Arc::clone(status),
             restart: restart.clone(),
             own_signing: own,
+            pq_signer,
             changed_fees: fees.validators(),
             fee_updates: fee_updates.clone(),
             builder_setting: settings::builder_setting(config, membership),
@@ -206,6 +216,10 @@ impl Node {
         );
 
         let mut tasks = Tasks::default();
+        tasks.spawn(
+            "the post-quantum signing task",
+            pq_signing.run(keeper.clone(), host.clone(), runtime.input_sender()),
+        );
         parts.start_observers(&mut tasks, failed_imports);
         parts.follow_chain(
             &mut tasks,

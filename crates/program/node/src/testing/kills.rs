@@ -99,6 +99,7 @@ const NOT_COVERED: &[(&str, &str)] = &[
     (names::PREVIOUS_LOCKS, BY_SWITCH),
     (names::REMOVED_VALIDATORS, BY_SWITCH),
     (names::SHARES_BEGIN, BY_SWITCH),
+    (names::WATCHED_EPOCH, "it needs Izar, and a lost or torn file only causes a check for a second signer"),
     (
         names::PQ_KEYS,
         "`threshold_xmss` cuts the power at each write, and the program's tests kill nodes in its ceremony",

@@ -30,13 +30,14 @@ pub fn lines(plan: &Plan, lock: &Lock, roster: &Roster, spec: Option<&Spec>) -> 
         Size::Small => "outside the core",
         Size::Core => "in the core, without payload votes",
         Size::PayloadVotes => "in the core, with payload votes",
+        Size::TestNetwork => "on a test network",
     };
 
     vec![
         format!("dealer     {}", roster.name(plan.dealer)),
         format!("threshold  {} of {operators} operators", qbft::quorum(operators)),
         format!(
-            "lifetime   {} after Izar {duties} ({} for each key)",
+            "lifetime   {} from today, {duties} ({} for each key)",
             lifetime(plan, plan.size, spec),
             count(plan.leaves, "signature")
         ),

@@ -99,8 +99,12 @@ impl PqRequest {
         let concerns = |entry: &PqRegistration| {
             indices.contains(&entry.validator_index) || indices.contains(&entry.target_index)
         };
-        let registrations =
-            client.pq_registrations().await.ok().map(|all| Vec::from_iter(all.iter().filter(concerns)));
+        // Only a beacon node that lacks the route leaves them unknown. A timeout must not hide a limit that consolidations rely on.
+        let registrations = match client.pq_registrations().await {
+            Ok(all) => Some(Vec::from_iter(all.iter().filter(concerns))),
+            Err(error) if error.has_rejection() || error.is_not_found() => None,
+            Err(error) => return Err(error.to_string()),
+        };
 
         let pending = client.pending_consolidations().await.map_err(|error| error.to_string())?;
         let pending = pending
@@ -148,7 +152,11 @@ impl PqRequest {
         checked: &mut Checked,
     ) -> Result<(), String> {
         let (index, from, present) = (validator.index, owner(validator)?, seen.registration(validator.index));
-        let key = match self.keys.get(&GroupKey(validator.pubkey)).and_then(|keys| keys.last()) {
+        let key = match self
+            .keys
+            .get(&GroupKey(validator.pubkey))
+            .and_then(|keys| keys.iter().rfind(|(_, why_not)| why_not.is_none()).or(keys.last()))
+        {
             None => {
                 return Err(format!(
                     "this node has no complete post-quantum key for validator {index}: see `phalanx pq-keys`"
@@ -163,6 +171,12 @@ impl PqRequest {
         let threshold =
             max_balance_eth.or(present.and_then(|entry| entry.sweep_threshold.try_into().ok())).unwrap_or(0);
         seen.require_room(validator, threshold.into(), &[])?;
+
+        if seen.registrations.is_none() && max_balance_eth.is_none() {
+            checked.notes.push(format!(
+                "This beacon node lists no registrations. If validator {index} was registered with --max-balance, repeat that flag, or the limit is reset."
+            ));
+        }
 
         let pq_data = [key.public_key.0, key.vrf_root.0].concat();
         match present {
@@ -202,9 +216,10 @@ impl PqRequest {
             .flatten()
             .filter(|(_, why_not)| why_not.is_none());
         let own = Vec::from_iter(own.map(|(key, _)| (key.public_key, key.vrf_root)));
-        let entry = seen
-            .registration(into)
-            .filter(|entry| Registration::of(&entry.pq_data, true, &own) == Registration::Final);
+        let entry = seen.registration(into).filter(|entry| {
+            Registration::of(&entry.pq_data[..40], &entry.pq_data[40..], true, own.iter().copied())
+                == Registration::Final
+        });
         let Some(entry) = entry.filter(|_| target.status == ValidatorStatus::ActiveOngoing) else {
             return Err(format!(
                 "validator {into} must be active, and registered with this cluster's key and VRF root: see `phalanx pq-keys`"

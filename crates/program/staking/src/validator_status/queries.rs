@@ -172,7 +172,9 @@ impl Request {
                     Named::Index(index) => index.to_string(),
                 };
                 for source in client.validators_by_id(self.validators.iter().map(id).collect()).await? {
-                    facts.validators.entry(GroupKey(source.pubkey)).or_insert(source);
+                    if facts.validators.values().all(|known| known.index != source.index) {
+                        facts.validators.insert(GroupKey(source.pubkey), source);
+                    }
                 }
                 facts.read_pace(client).await;
                 facts.read_withdrawals(client).await;

@@ -95,6 +95,11 @@ struct Owned<'a> {
 }
 
 impl Owned<'_> {
+    /// From Izar on, the chain silently ignores a request with the BLS key.
+    fn request_key(&self) -> GroupKey {
+        self.known.details.xmss_key.map_or(self.key, |key| GroupKey(eth::PublicKeyBytes::of_xmss(key)))
+    }
+
     fn compounds(&self) -> bool {
         CredentialKind::of(&self.credentials) == CredentialKind::Compounding
     }
@@ -166,7 +171,8 @@ impl Request {
             Action::Withdraw(gwei) => withdraw(facts, &validators, gwei)?,
             Action::Exit => {
                 validators.iter().try_for_each(|one| one.require_free_to_leave(facts))?;
-                let exits = validators.iter().map(|one| Transaction::withdrawal(one.address, one.key, 0));
+                let exits =
+                    validators.iter().map(|one| Transaction::withdrawal(one.address, one.request_key(), 0));
                 (
                     exits.collect(),
                     [vec!["An exit cannot be undone.".to_owned()], exit_forecast(facts, &keys)].concat(),
@@ -233,7 +239,10 @@ impl Request {
         gwei: u64,
     ) -> Result<Made, String> {
         cluster::check_top_up(gwei, true).map_err(|error| error.to_string())?;
-        let mut notes = Vec::new();
+        let mut notes = Vec::from_iter(
+            crate::chain_view::check_deposits(&facts.rules.spec)?
+                .map(|warning| format!("Warning: {warning}.")),
+        );
         let contract = match lock.definition.network().as_ref().map(|network| &*network.name) {
             Some("mainnet" | "hoodi") => DEPOSIT_CONTRACT,
             _ => {
@@ -335,10 +344,12 @@ impl Request {
             known.map_or(FULL_DEPOSIT, |known| balance_of(known).effective)
         });
         let total = sum(earlier.chain([balance_of(target.known).effective, moved]));
-        if total > MAX_STAKE {
+        let most = target.known.details.max_balance.unwrap_or(MAX_STAKE);
+        if total > most {
             return target.refuse(format!(
-                "would reach {} ETH, above the maximum of 2048: choose fewer source validators",
-                eth(total)
+                "would reach {} ETH, above the maximum of {}: choose fewer source validators",
+                eth(total),
+                eth(most)
             ));
         }
         let mut notes = vec![
@@ -364,7 +375,9 @@ impl Request {
                     .to_owned(),
             );
         }
-        let requests = sources.iter().map(|one| Transaction::consolidation(one.address, one.key, target.key));
+        let requests = sources
+            .iter()
+            .map(|one| Transaction::consolidation(one.address, one.request_key(), target.request_key()));
         Ok((requests.collect(), notes))
     }
 }
@@ -394,6 +407,9 @@ fn compound(validators: &[Owned<'_>]) -> Result<Made, String> {
         one.require_active()?;
         if one.compounds() {
             return one.refuse("is already compounding");
+        }
+        if one.known.details.xmss_key.is_some() {
+            return one.refuse("cannot switch to compounding since the Izar fork");
         }
     }
     let note = format!(
@@ -442,7 +458,7 @@ fn withdraw(facts: &Facts, validators: &[Owned<'_>], gwei: u64) -> Result<Made, 
         eth(gwei),
         named(validators.iter().map(|one| one.known.index))
     );
-    let requests = validators.iter().map(|one| Transaction::withdrawal(one.address, one.key, gwei));
+    let requests = validators.iter().map(|one| Transaction::withdrawal(one.address, one.request_key(), gwei));
     Ok((requests.collect(), vec![note]))
 }
 
@@ -452,7 +468,12 @@ fn find<'a>(lock: &Lock, facts: &'a Facts, name: Named, must_be_ours: bool) -> R
         Named::Index(index) => facts.validators.values().find(|known| known.index == index),
     };
     let key = known.map(|known| Named::Key(GroupKey(known.pubkey))).unwrap_or(name);
-    if must_be_ours && !lock.validators.iter().any(|validator| Named::Key(validator.group_key) == key) {
+    // From Izar on, the facts also have the validators that have joined with a key alone.
+    let has_joined = known.is_some_and(|known| known.details.xmss_key.is_some());
+    if must_be_ours
+        && !has_joined
+        && !lock.validators.iter().any(|validator| Named::Key(validator.group_key) == key)
+    {
         return Err(format!(
             "{name} is not in this cluster; run `phalanx validators` to list its validators"
         ));

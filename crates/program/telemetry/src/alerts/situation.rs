@@ -353,6 +353,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::BuilderSetting, _) => with(&key, "This node's builder setting is OK again").after(epoch_s),
         (Subject::RemovedValidator, _) => with(&key, "No removed validator is missing its duties any more"),
         (Subject::PqKeyFiles, _) => with(&key, "The post-quantum keys are available again"),
+        (Subject::PqKeyLife, _) => with(&key, "Every post-quantum key has enough signatures"),
         (Subject::PqRegistration, _) => {
             with(&key, "Every validator has registered this cluster's post-quantum key")
         }

@@ -32,9 +32,9 @@ fn can_miss(kind: DutyKind, reason: Reason) -> bool {
 
     match reason {
         // These only reject a request, or a value that no honest node proposes.
-        NotOurDuty | TooEarly | Expired | UnknownFork | TooManyRequests | TooManyExits | WrongSignature
-        | NotTheDecidedValue | SignedOtherwise | SelectionIncomplete | NotAnAggregator | WrongKindOfValue
-        | WrongPriorities => false,
+        NotOurDuty | TooEarly | Expired | UnknownFork | BlsEnded | TooManyRequests | TooManyExits
+        | WrongSignature | NotTheDecidedValue | SignedOtherwise | SelectionIncomplete | NotAnAggregator
+        | WrongKindOfValue | WrongPriorities => false,
 
         BeaconNodeSilent
         | DutiesUnknown
@@ -54,6 +54,8 @@ fn can_miss(kind: DutyKind, reason: Reason) -> bool {
         LedgerRefused | LedgerUnavailable | LedgerRefusesValue | LedgerUnwitnessed | AttestedElsewhere
         | BlockOptimistic | OwnViewMissing => matches!(kind, Attester | Proposer),
 
+        AwaitsDuty => matches!(kind, Attester | Proposer),
+        NoFreeLeaf | PqKeyUnavailable => matches!(kind, Attester | Proposer | Payload),
         BlocksUnsearched => matches!(kind, Attester | Proposer | SyncMessage),
 
         WrongEpoch

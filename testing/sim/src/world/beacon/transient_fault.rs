@@ -58,6 +58,10 @@ requests! {
         | Output::MeasureClocks
         | Output::TakeUpWallTime { .. }
         | Output::Restart
+    | Output::Reveal { .. }
+    | Output::SignWithKeepers { .. }
+    | Output::StoreWatched(_)
+    | Output::Publish { what: Publication::Xmss(_), .. }
         | Output::DeleteMarker(_)
         | Output::StoreSelections { .. }
         | Output::StoreBrake(_)

@@ -256,7 +256,7 @@ impl ProposalContainer for BlindedBeaconBlock {
                 state_root: self.state_root,
                 body_root: self.body.root(),
             },
-            randao_reveal: self.body.randao_reveal,
+            randao_reveal: self.body.randao_reveal.into(),
             graffiti: self.body.graffiti,
             fee_recipient: self.body.execution_payload_header.fee_recipient,
             blobs_fit: true,

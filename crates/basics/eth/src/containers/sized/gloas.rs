@@ -10,7 +10,9 @@ use super::preset::{COMMITTEES_PER_SLOT, PRESET, PTC_SIZE};
 use super::sync::SyncAggregate;
 use crate::collection::{Bitvector, ProgressiveBits, ProgressiveList};
 use crate::containers::block::{Block, Body, Contents, SignedBlock};
-use crate::containers::gloas::{AttesterSlashing, ExecutionRequests, SignedExecutionPayloadBid};
+use crate::containers::gloas::{
+    AttesterSlashing, ExecutionPayloadBid, ExecutionRequests, SignedExecutionPayloadBid,
+};
 use crate::containers::operations::{Deposit, Eth1Data, ProposerSlashing, SignedBlsToExecutionChange};
 use crate::{
     AttestationData, Fork, Graffiti, PayloadAttestationData, Preset, SignatureBytes, SignedVoluntaryExit,
@@ -110,18 +112,19 @@ pub type BlockContents = Contents<BeaconBlockBody, ExecutionRequests>;
 
 impl Body for BeaconBlockBody {
     type Requests = ExecutionRequests;
+    type SignedBlock = SignedBeaconBlock;
     const PRESET: Preset = PRESET;
     const FORK: Fork = Fork::Gloas;
 
-    fn randao_reveal(&self) -> SignatureBytes {
-        self.randao_reveal
+    fn randao_reveal(&self) -> crate::Reveal {
+        self.randao_reveal.into()
     }
 
     fn graffiti(&self) -> Graffiti {
         self.graffiti
     }
 
-    fn bid(&self) -> &SignedExecutionPayloadBid {
-        &self.signed_execution_payload_bid
+    fn bid(&self) -> (&ExecutionPayloadBid, SignatureBytes) {
+        (&self.signed_execution_payload_bid.message, self.signed_execution_payload_bid.signature)
     }
 }

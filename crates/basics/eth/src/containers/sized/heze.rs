@@ -8,7 +8,7 @@ use super::preset::PRESET;
 use super::sync::SyncAggregate;
 use crate::collection::ProgressiveList;
 use crate::containers::block::{Block, Body, Contents, SignedBlock};
-use crate::containers::gloas::{AttesterSlashing, SignedExecutionPayloadBid};
+use crate::containers::gloas::{AttesterSlashing, ExecutionPayloadBid, SignedExecutionPayloadBid};
 use crate::containers::heze::ExecutionRequests;
 use crate::containers::operations::{ProposerSlashing, SignedBlsToExecutionChange};
 use crate::{Fork, Graffiti, Preset, SignatureBytes, SignedVoluntaryExit};
@@ -52,19 +52,20 @@ pub struct BeaconBlockBody {
 
 impl Body for BeaconBlockBody {
     type Requests = ExecutionRequests;
+    type SignedBlock = SignedBeaconBlock;
     const PRESET: Preset = PRESET;
     const FORK: Fork = Fork::Heze;
 
-    fn randao_reveal(&self) -> SignatureBytes {
-        self.randao_reveal
+    fn randao_reveal(&self) -> crate::Reveal {
+        self.randao_reveal.into()
     }
 
     fn graffiti(&self) -> Graffiti {
         self.graffiti
     }
 
-    fn bid(&self) -> &SignedExecutionPayloadBid {
-        &self.signed_execution_payload_bid
+    fn bid(&self) -> (&ExecutionPayloadBid, SignatureBytes) {
+        (&self.signed_execution_payload_bid.message, self.signed_execution_payload_bid.signature)
     }
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn decode_attestation_value(bytes: &[u8]) -> Result<PayloadAttestatio
         let JsonValue { version, data } = json::read(json)?;
         return versioned::fork_of_aggregate(version).map(|_| data);
     }
-    Ok(PayloadAttestationData::from_ssz(versioned::aggregate(bytes)?)?)
+    Ok(PayloadAttestationData::from_ssz(versioned::after_header(bytes, versioned::fork_of_block)?)?)
 }
 
 #[derive(Deserialize)]

@@ -50,9 +50,12 @@ struct JsonBlock<'a> {
 /// That cluster node may also hold back the execution payload during consensus (`BlockForm::Held`). In that form, a summary of the payload
 /// comes between the header and the block. The summary has the envelope's root, the fee recipient, and a byte that says whether the payload
 /// is empty.
+///
+/// From Izar on, every form has only the roots of the attestations and attester slashings.
 pub(crate) fn encode_value(proposal: &Proposal) -> Vec<u8> {
     if !proposal.is_payload_held() {
-        return [&plain_header(proposal)[..], proposal.without_blobs().to_ssz()].concat();
+        return [&plain_header(proposal)[..], proposal.without_blobs().without_attestations().to_ssz()]
+            .concat();
     }
     let mut out = BlockHeader { fork: proposal.fork(), form: BlockForm::Held }.encode();
     if let Some(EnvelopeSummary { root, fee_recipient, is_empty }) = proposal.envelope_summary() {
@@ -71,7 +74,7 @@ pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Proposal, Rej
     if let Some(json) = json::text(bytes) {
         let JsonBlock { version, block, blinded } = json::read(json)?;
         let fork = versioned::fork_of_block(version)?;
-        return Ok(Proposal::from_json(preset, fork, blinded, block.get().as_bytes())?);
+        return Ok(Proposal::from_json(preset, fork, blinded, block.get().as_bytes())?.without_attestations());
     }
     let (BlockHeader { fork, form }, rest) = BlockHeader::decode(bytes)?;
     Ok(match form {
@@ -80,7 +83,7 @@ pub(crate) fn decode_value(preset: Preset, bytes: &[u8]) -> Result<Proposal, Rej
             Proposal::from_held_ssz(preset, fork, ssz, Some(summary))?
         }
         BlockForm::Held => Proposal::from_held_ssz(preset, fork, rest, None)?,
-        plain => Proposal::from_ssz(preset, fork, plain == BlockForm::Blinded, rest)?,
+        plain => Proposal::from_slim_ssz(preset, fork, plain == BlockForm::Blinded, rest)?,
     })
 }
 

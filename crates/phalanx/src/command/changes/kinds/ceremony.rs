@@ -34,6 +34,7 @@ const ALL_NODES_RESTART: &str = "All nodes restart together between two slots. O
 const SMALL_CLUSTER_PAUSES: &str =
     "a cluster of two or three nodes misses the duties of up to three slots when its nodes restart together";
 
+const KEYS_PAUSE: &str = "since Izar, the cluster misses the duties of up to 16 slots when its nodes restart together. Choose a time without a proposal";
 const CANNOT_TAKE_PART: &str = "this node cannot take part in the key ceremony";
 
 /// With up to this many salts among its keystores, a node starts in time without its key cache.
@@ -69,6 +70,9 @@ pub(super) fn add_joint_restart(
 
     if node.lock().definition.operators.len() <= 3 {
         review.warnings.push(SMALL_CLUSTER_PAUSES.to_owned());
+    }
+    if !has_bls(node) {
+        review.warnings.push(KEYS_PAUSE.to_owned());
     }
     review.warnings.extend(restarts_below_threshold(node.lock(), content));
     review.warnings.extend(slow_start(&paths(node).keystores));
@@ -164,6 +168,20 @@ pub(super) fn require_support(
         ))
         .help("Upgrade all nodes, including yours, to this release of Phalanx, and restart them")
     )
+}
+
+pub(super) fn require_bls(node: &OpenedNode<'_>) -> anyhow::Result<()> {
+    ensure!(
+        has_bls(node),
+        "since the Izar fork, no validator can use a BLS key. This release cannot add validators after it"
+    );
+    Ok(())
+}
+
+/// Asks no beacon node. An unknown chain counts as before Izar.
+fn has_bls(node: &OpenedNode<'_>) -> bool {
+    let known = ChainFile::of(&node.data()).known(node.lock().definition.fork_version).unwrap_or(None);
+    known.is_none_or(|chain| chain.spec.fork_at(EpochClock::of(&chain.spec).current_epoch()).has_bls())
 }
 
 #[cfg(test)]

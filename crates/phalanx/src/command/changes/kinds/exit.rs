@@ -30,6 +30,7 @@ pub(in crate::command) fn draft(node: &OpenedNode<'_>, named: &[Named]) -> anyho
 
 pub(super) fn review(node: &OpenedNode<'_>, content: &Content) -> anyhow::Result<Review> {
     let (chain, exits) = (node.chain()?, content.exits(node.lock()));
+    chain.check_signed_exits()?;
     let warnings = exit::compare(&exits, chain)?;
     let to_sign = ToSign::Exits(Exits::new(node, exits.clone())?);
 

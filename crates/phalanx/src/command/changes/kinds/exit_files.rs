@@ -26,6 +26,7 @@ pub(in crate::command::changes) fn draft(
 
 pub(super) fn review(node: &OpenedNode<'_>, content: &Content) -> anyhow::Result<Review> {
     let exits = content.exits_to_sign(node.lock());
+    crate::terminal::warn(node.chain()?.check_signed_exits()?);
     exit::require_indices(&exits, node.chain()?)?;
     let recipient = content.recipient().context("the suggestion has no encryption key")?.to_owned();
 

@@ -159,6 +159,7 @@ pub(super) fn review(
     import: &Import,
     keys: Option<FullKeys>,
 ) -> anyhow::Result<Review> {
+    ceremony::require_bls(node)?;
     let lock = node.lock();
     let on_chain = look_up(node, &Vec::from_iter(import.keys()))?;
     let (mut lines, mut warnings) = describe(import, &on_chain, node.roster())?;

@@ -41,6 +41,7 @@ pub(super) fn review(
     content: &Content,
     groups: &[NewValidators],
 ) -> anyhow::Result<Review> {
+    ceremony::require_bls(node)?;
     ceremony::require_ready_if_needed(node, content)?;
     let (lock, mut review) = (node.lock(), Review::default());
     review.warnings = burn::check_validators(lock.definition.fork_version, &new_addresses(groups))?;

@@ -26,12 +26,12 @@ const SPARE_BYTES: u64 = 4 << 30;
 const MAX_AGE_S: u64 = 31 * 86_400;
 
 const NEXT_STEPS: &str = "After the last approval, all operators compare a verification code, which `phalanx pq-keys` shows. Then each makes a \
-                          backup, and the owner registers the keys.";
+                          backup, and the owner registers the keys.\nFrom Izar on, your node signs with them itself, without a validator client or remote signer.";
 
 pub(in crate::command) fn draft(node: &OpenedNode<'_>, flags: &PqPlanFlags) -> anyhow::Result<Draft> {
     let chain = node.chain()?;
     let validators = if flags.validators.is_empty() {
-        let with_key = store::pq_keys::validators(&node.data())?;
+        let with_key = store::pq_keys::ready_validators(&node.data())?;
         let stays = |key: &GroupKey| {
             chain.validators.get(key).is_none_or(|it| it.status <= ValidatorStatus::ActiveOngoing)
         };
@@ -58,15 +58,29 @@ pub(in crate::command) fn draft(node: &OpenedNode<'_>, flags: &PqPlanFlags) -> a
     );
 
     let size = Size::from(flags.size);
-    let seconds = flags.lifetime_days.map_or(size.default_years() * YEAR_S, |days| u64::from(days) * 86_400);
-    let leaves = size.leaves_for(seconds * 1_000 / epoch_ms(Some(&chain.spec)));
+    let of_days = flags.lifetime_days.map(|days| u64::from(days) * 86_400_000 / epoch_ms(Some(&chain.spec)));
+    let epochs = of_days.or(flags.lifetime_epochs.map(u64::from)).unwrap_or(size.default_epochs());
+    let leaves = size.leaves_for(epochs);
 
     // A test network's keys need not outlive their leaves by a decade.
-    let slots = 4 * seconds * 1_000 / chain.spec.slot_duration_ms;
+    let slots = 4 * size.epochs_of(leaves) * chain.spec.slots_per_epoch;
     let vrf_slots = if is_public(node) { VRF_SLOTS } else { slots.min(VRF_SLOTS.into()) as u32 };
 
-    let vrf_first_slot = slot_at(&chain.spec, unix_now()).try_into()?;
-    let plan = Plan { dealer: node.me().0, validators, size, leaves, vrf_first_slot, vrf_slots };
+    let vrf_first_slot: u32 = slot_at(&chain.spec, unix_now()).try_into()?;
+    let first_epoch = vrf_first_slot / u32::try_from(chain.spec.slots_per_epoch)?;
+    let joining =
+        joining(node, &validators)?.iter().map(|(validator, address)| (validator.pubkey, *address)).collect();
+
+    let plan = Plan {
+        dealer: node.me().0,
+        validators,
+        joining,
+        size,
+        leaves,
+        first_epoch,
+        vrf_first_slot,
+        vrf_slots,
+    };
     Ok(Draft::of(Content::PqKeys(plan.clone()), move |node, _| review(node, &plan)))
 }
 
@@ -85,9 +99,14 @@ pub(super) fn review(node: &OpenedNode<'_>, plan: &Plan) -> anyhow::Result<Revie
     );
     ensure!(
         recent_slots(spec).contains(&plan.vrf_first_slot.into())
+            && u64::from(plan.first_epoch) == u64::from(plan.vrf_first_slot) / spec.slots_per_epoch
             && (plan.vrf_slots == VRF_SLOTS || !is_public(node)),
         Explanation::new("the keys could not propose blocks for their whole life")
             .help("Check this machine's clock, or decline")
+    );
+    ensure!(
+        spec.has_bls(eth::Slot(slot_at(spec, unix_now()))),
+        "no key can be registered since the Izar fork"
     );
     require_space(node, plan)?;
 
@@ -110,14 +129,20 @@ pub(super) fn review(node: &OpenedNode<'_>, plan: &Plan) -> anyhow::Result<Revie
 }
 
 fn add_validators(node: &OpenedNode<'_>, plan: &Plan, review: &mut Review) -> anyhow::Result<()> {
-    let (positions, with_key) = (node.positions(), store::pq_keys::validators(&node.data())?);
+    let with_key = store::pq_keys::validators(&node.data())?;
     let keys = || plan.validators.iter().copied().map(GroupKey);
-    let outside =
-        find(node, &Vec::from_iter(keys().filter(|key| !positions.contains_key(key)).map(Named::Key)))?;
+
+    let outside = joining(node, &plan.validators)?;
+    ensure!(
+        plan.joining == outside.iter().map(|(validator, address)| (validator.pubkey, *address)).collect(),
+        Explanation::new("a joining validator's fees would not go to its withdrawal address")
+            .help("Decline this suggestion")
+    );
 
     review.lines.push(String::new());
     for key in keys() {
-        let joining = outside.iter().find(|validator| validator.pubkey == key.0);
+        let joining =
+            outside.iter().map(|(validator, _)| validator).find(|validator| validator.pubkey == key.0);
         let Some(validator) = joining.or(node.chain()?.validators.get(&key)) else {
             review.lines.push(format!("validator {key}, not on chain yet"));
             continue;
@@ -140,13 +165,33 @@ fn add_validators(node: &OpenedNode<'_>, plan: &Plan, review: &mut Review) -> an
 
     if !outside.is_empty() {
         review.notes.push(
-            "A joining validator keeps its present client until Izar. Its BLS key does not move.".to_owned(),
+            "A joining validator keeps its present client until Izar. Its BLS key does not move, and its fees go to its withdrawal address.".to_owned(),
         );
     }
     if keys().any(|key| with_key.contains(&key)) {
         review.notes.push("Some of these validators have a post-quantum key already. Both stay, and the new one must be registered.".to_owned());
     }
     Ok(())
+}
+
+/// The validators that are not in the cluster lock, each with its withdrawal address.
+fn joining(
+    node: &OpenedNode<'_>,
+    validators: &[eth::PublicKeyBytes],
+) -> anyhow::Result<Vec<(Validator, eth::Address)>> {
+    let positions = node.positions();
+    let outside = validators.iter().copied().map(GroupKey).filter(|key| !positions.contains_key(key));
+
+    let with_address = |validator: Validator| match validator
+        .details
+        .withdrawal_credentials
+        .as_ref()
+        .and_then(cluster::withdrawal_address)
+    {
+        Some(address) => Ok((validator, address)),
+        None => bail!("validator {} cannot register a key without a withdrawal address", validator.index),
+    };
+    find(node, &Vec::from_iter(outside.map(Named::Key)))?.into_iter().map(with_address).collect()
 }
 
 fn find(node: &OpenedNode<'_>, names: &[Named]) -> anyhow::Result<Vec<Validator>> {

@@ -41,6 +41,7 @@ pub(in crate::contents) fn content(contents_ssz: &[u8]) -> Result<Content, Decod
     let body = block.body;
     let payload = &body.execution_payload;
     Ok(Content {
+        xmss: None,
         aggregates: body.attestations.iter().map(aggregate).collect(),
         exits: body.voluntary_exits.to_vec(),
         sync: SyncSignature {

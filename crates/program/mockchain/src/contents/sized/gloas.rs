@@ -2,29 +2,33 @@
 //! `sized`.
 
 use eth::containers::block::{Block, Body, Contents};
-use eth::containers::gloas::ExecutionRequests;
+use eth::containers::envelope::Envelope;
+use eth::containers::gloas::{ExecutionPayload, ExecutionPayloadEnvelope};
 use eth::{Container, DecodeError, Fork, Proposal, Root};
 
 use super::super::blobs::{self, Bundle};
+use super::super::payload::izar_envelope;
 use super::super::{
     Content, PayloadContent, PayloadPlan, PayloadVotes, Plan, SyncSignature, state_root_after,
 };
-use super::fulu;
 use super::sized::attestation::Attestation as SameBytes;
 use super::sized::gloas::{Attestation, BeaconBlock, BeaconBlockBody, PayloadAttestation};
 use super::sized::heze;
+use super::{fulu, izar};
 
 pub(in crate::contents) fn assemble(plan: &Plan) -> Proposal {
     match plan.fork {
-        Fork::Gloas => assemble_as::<BeaconBlockBody>(plan),
-        _ => assemble_as::<heze::BeaconBlockBody>(plan),
+        Fork::Gloas => assemble_as(plan, |body| body, |envelope| envelope),
+        Fork::Heze => assemble_as(plan, heze::BeaconBlockBody::from, Envelope::upgrade),
+        _ => assemble_as(plan, |body| izar::body(plan, body), izar_envelope),
     }
 }
 
-fn assemble_as<B>(plan: &Plan) -> Proposal
-where
-    B: Body<Requests: From<ExecutionRequests>> + From<BeaconBlockBody>,
-{
+fn assemble_as<B: Body>(
+    plan: &Plan,
+    upgrade_body: impl FnOnce(BeaconBlockBody) -> B,
+    upgrade_envelope: fn(ExecutionPayloadEnvelope) -> Envelope<ExecutionPayload, B::Requests>,
+) -> Proposal {
     let Bundle { commitments, proofs, blobs } = blobs::bundle(plan.slot, plan.blobs);
     let payload = PayloadPlan {
         fork: plan.fork,
@@ -37,12 +41,12 @@ where
     let attestations: Vec<Attestation> =
         plan.aggregates.iter().map(fulu::attestation).map(hashed_anew).collect();
     let votes: Vec<PayloadAttestation> = plan.payload_votes.iter().map(payload_attestation).collect();
-    let block = BeaconBlock {
+    let mut block = Block {
         slot: plan.slot,
         proposer_index: plan.proposer_index,
         parent_root: plan.parent_root,
         state_root: Root::ZERO,
-        body: BeaconBlockBody {
+        body: upgrade_body(BeaconBlockBody {
             randao_reveal: plan.randao_reveal,
             graffiti: plan.graffiti,
             attestations: attestations.into(),
@@ -51,9 +55,8 @@ where
             signed_execution_payload_bid: payload.bid(commitments.to_vec(), plan.builder_domain),
             payload_attestations: votes.into(),
             ..Default::default()
-        },
+        }),
     };
-    let mut block: Block<B> = block.upgrade();
     let header = eth::BeaconBlockHeader {
         slot: block.slot,
         proposer_index: block.proposer_index,
@@ -65,7 +68,7 @@ where
     if plan.by_builder {
         return Proposal::new(plan.fork, &block).expect("these are the fork's containers");
     }
-    let execution_payload_envelope = payload.gloas_envelope(block.root()).upgrade::<B::Requests>();
+    let execution_payload_envelope = upgrade_envelope(payload.gloas_envelope(block.root()));
     let contents = Contents { block, execution_payload_envelope, kzg_proofs: proofs, blobs };
     Proposal::new(plan.fork, &contents).expect("these are the fork's containers")
 }
@@ -73,7 +76,8 @@ where
 pub(in crate::contents) fn content(fork: Fork, block_ssz: &[u8]) -> Result<Content, DecodeError> {
     let body = match fork {
         Fork::Gloas => BeaconBlock::from_ssz(block_ssz)?.body.into(),
-        _ => heze::BeaconBlock::from_ssz(block_ssz)?.body,
+        Fork::Heze => heze::BeaconBlock::from_ssz(block_ssz)?.body,
+        _ => return izar::content(block_ssz),
     };
     let old = |attestation: &Attestation| SameBytes::from_ssz(&attestation.to_ssz());
     let attestations: Vec<SameBytes> = body.attestations.iter().map(old).collect::<Result<_, _>>()?;
@@ -83,6 +87,7 @@ pub(in crate::contents) fn content(fork: Fork, block_ssz: &[u8]) -> Result<Conte
         signature: votes.signature,
     });
     Ok(Content {
+        xmss: None,
         aggregates: attestations.iter().map(fulu::aggregate).collect(),
         exits: body.voluntary_exits.to_vec(),
         sync: SyncSignature {

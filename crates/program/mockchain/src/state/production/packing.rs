@@ -17,14 +17,16 @@ impl ChainState {
         let previous_epoch = Epoch(self.spec.epoch_of(slot).0.saturating_sub(1));
         let branch = self.tree.branch(&parent.root, previous_epoch);
         let mut included: BTreeSet<_> = branch.flat_map(|block| block.included.iter().copied()).collect();
-        let slots = self.spec.first_slot(previous_epoch)..slot;
+        // An attestation from before Izar has the wrong kind of signature for a later block.
+        let izar = self.schedule.izar().filter(|_| !self.spec.has_bls(slot));
+        let slots = self.spec.first_slot(previous_epoch.max(izar.unwrap_or_default()))..slot;
         let handed_in = self.aggregate_pool.joined(
             slots.clone(),
             |slot| self.committees(slot),
             |data, voter| !included.contains(&(data.slot, voter)),
         );
         let mut waiting = self.fullest(handed_in, slot, finality);
-        if !self.scenario.only_aggregates {
+        if !self.scenario.only_aggregates || izar.is_some() {
             included.extend(waiting.iter().flat_map(|aggregate| self.votes(aggregate)));
             let single = self.pool.aggregates(
                 slots,

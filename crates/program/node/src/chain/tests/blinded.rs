@@ -38,7 +38,7 @@ async fn a_blinded_value_leaves_payload_and_blobs_with_this_node() {
     for blind in [true, false] {
         let what = Fetch::Block {
             key: KEYS[0],
-            randao_reveal: SignatureBytes::ZERO,
+            randao_reveal: SignatureBytes::ZERO.into(),
             from_builders: false,
             has_old_peer: false,
             blind,

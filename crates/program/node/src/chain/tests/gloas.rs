@@ -62,7 +62,7 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
     .await;
     let what = Fetch::Block {
         key: KEYS[0],
-        randao_reveal: SignatureBytes::ZERO,
+        randao_reveal: SignatureBytes::ZERO.into(),
         from_builders: false,
         has_old_peer: false,
         blind: false,
@@ -193,7 +193,7 @@ async fn resent_preferences_name_the_fork_of_their_slots() {
     let chain = changed(chain_of(Fork::Gloas, routes).await, |config| {
         let spec = Arc::make_mut(&mut config.spec);
         (spec.slot_duration_ms, spec.slots_per_epoch) = (config.clock.now().0.unsigned_abs() / 1_500_000, 1);
-        *spec = eth::LocalForks::LATEST.with(Fork::Heze, Epoch(3)).apply(spec.clone());
+        *spec = eth::LocalForks::HEZE.with(Fork::Heze, Epoch(3)).apply(spec.clone());
     });
     let signed = |slot| SignedProposerPreferences {
         message: ProposerPreferences { proposal_slot: Slot(slot), ..Default::default() },

@@ -86,7 +86,7 @@ async fn a_builder_that_spoils_the_request_is_left_out_of_a_second_one() {
         let status = Arc::clone(&chain.config.status);
         let what = Fetch::Block {
             key: KEYS[0],
-            randao_reveal: SignatureBytes::ZERO,
+            randao_reveal: SignatureBytes::ZERO.into(),
             from_builders: true,
             has_old_peer: false,
             blind: false,

@@ -277,7 +277,7 @@ async fn a_block_value_that_is_too_large_to_be_true_is_no_value() {
     });
     let what = Fetch::Block {
         key: KEYS[0],
-        randao_reveal: eth::SignatureBytes::ZERO,
+        randao_reveal: eth::SignatureBytes::ZERO.into(),
         from_builders: false,
         has_old_peer: false,
         blind: false,

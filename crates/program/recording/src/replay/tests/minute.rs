@@ -354,7 +354,7 @@ impl Minute {
                 let block = &mut contents.block;
                 (block.slot, block.proposer_index) = (duty.slot, index(3));
                 block.parent_root = block_root(Slot(duty.slot.0 - 1));
-                block.body.randao_reveal = randao_reveal;
+                block.body.randao_reveal = randao_reveal.signature().expect("a BLS reveal");
                 block.body.execution_payload.fee_recipient = eth::Address([1; 20]);
                 let mut transactions = vec![0; TRANSACTIONS];
                 fill(&mut self.random, &mut transactions);

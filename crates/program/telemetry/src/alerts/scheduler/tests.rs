@@ -529,9 +529,9 @@ fn an_unsupported_fork_gets_one_alert_before_it_and_one_when_it_begins() {
     node.facts.forks.unsupported = Some(diagnosis::samples::unsupported_fork(START + 86_400));
     (node.facts.now, node.facts.readiness) = (START, Readiness::ForkAhead);
     let [before] = &node.run(600)[..] else { panic!("{:?}", node.messages) };
-    assert!(before.contains("Izar fork, which begins on 1970-01-02"), "{before}");
+    assert!(before.contains("Zeta fork, which begins on 1970-01-02"), "{before}");
 
     (node.facts.now, node.facts.readiness) = (START + 86_400, Readiness::ForkUnknown);
     let [after] = &node.run(1_200)[..] else { panic!("{:?}", node.messages) };
-    assert!(after.contains("Izar fork, which began on 1970-01-02"), "{after}");
+    assert!(after.contains("Zeta fork, which began on 1970-01-02"), "{after}");
 }

@@ -70,6 +70,7 @@ const WITHOUT_ACTION: &[(&str, &str)] = &[
         "the post-quantum keys task",
         "it needs such keys, and `threshold_xmss` tests that any query may be lost",
     ),
+    ("the post-quantum signing task", "it needs Izar, which `phalanx devnet --fork izar@N` reaches"),
     ("the removed validators task", "it needs a validator that the cluster has removed"),
     ("the gas limit schedule task", "its requests look like those for the fork schedule"),
     ("the validator status task", "it asks only while a validator waits in a queue"),
