@@ -352,6 +352,9 @@ pub(crate) struct Run {
     /// response) or all (if the beacon node can serve them without delaying duties)
     #[arg(long, env = "PHALANX_OPTIONAL_REQUESTS", default_value = "recent", value_name = "WHICH", value_parser = values::optional_requests)]
     pub(crate) optional_requests: node::OptionalRequests,
+    /// Upload limit in Mbit/s while the cluster makes post-quantum keys without a dealer. Leave room for the beacon node
+    #[arg(long, env = "PHALANX_PQ_UPLOAD_MBIT", value_name = "MBIT", default_value_t = setup::suggestion::pq_keys::DEFAULT_UPLOAD_MBIT, value_parser = clap::value_parser!(u32).range(2..=100_000))]
+    pub(crate) pq_upload_mbit: u32,
     /// Nickname shown to the other operators, up to 32 characters
     #[arg(long, env = "PHALANX_NICKNAME", default_value = "")]
     pub(crate) nickname: String,

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use cluster::GroupKey;
-use cluster::words::size;
+use cluster::words::{count, duration, size};
 use eth::ValidatorIndex;
 use serde::{Deserialize, Serialize};
-use threshold_xmss::{Progress, PublicKey, Stage, VrfRoot};
+use threshold_xmss::{MakingProgress, Progress, PublicKey, Stage, VrfRoot};
 
 use crate::words::listed;
 
@@ -149,13 +149,17 @@ impl PqCeremony {
     }
 
     pub fn text(&self) -> String {
-        let Progress { stage, waiting_for, stored_bytes, without_stock, without_backup } = &self.progress;
+        let Progress { stage, waiting_for, stored_bytes, without_stock, without_backup, making } =
+            &self.progress;
         let stock =
             format!("{}% of {}", stored_bytes * 100 / self.stock_bytes.max(1), size(self.stock_bytes));
 
         let text = match stage {
             Stage::Pairing => "connecting to the other operators".to_owned(),
             Stage::Unconfirmed => "waiting for you to compare the verification code".to_owned(),
+            Stage::Stock if let Some(making) = making => {
+                return making_text(format!("making keys, {stock}"), making, waiting_for);
+            }
             Stage::Stock => format!("making and transferring keys, {stock}"),
             Stage::Roots => format!("computing a VRF tree, with {stock} stored"),
             Stage::Audit => "testing the keys".to_owned(),
@@ -173,6 +177,23 @@ impl PqCeremony {
         };
         if waiting_for.is_empty() { text } else { format!("{text}, waiting for {}", operators(waiting_for)) }
     }
+}
+
+fn making_text(stock: String, making: &MakingProgress, absent: &[u8]) -> String {
+    let MakingProgress { leaves_per_hour, seconds_left, slowest, failed_trials, suspects } = making;
+    let mut parts = vec![stock];
+
+    parts.extend(seconds_left.map(|left| {
+        format!("{} an hour, about {} left", count(*leaves_per_hour, "signature"), duration(left))
+    }));
+    parts.extend(slowest.map(|operator| format!("operator {operator} is the slowest")));
+    if !absent.is_empty() {
+        parts.push(format!("no direct connection to the keys of {}", operators(absent)));
+    }
+    if *failed_trials > 0 {
+        parts.push(format!("{} FAILED, suspecting {}", count(*failed_trials, "trial"), operators(suspects)));
+    }
+    parts.join(", ")
 }
 
 impl PqKeys {
@@ -222,6 +243,23 @@ mod tests {
     }
 
     #[test]
+    fn the_progress_without_a_dealer_has_stable_json_and_names_who_holds_it_up() {
+        let json = serde_json::json!({
+            "id": eth::Root::ZERO, "stock_bytes": 4_000_000, "stage": "stock", "waiting_for": [3], "stored_bytes": 1_000_000,
+            "without_stock": [], "without_backup": [],
+            "making": { "leaves_per_hour": 900, "seconds_left": 1_800, "slowest": 1, "failed_trials": 2, "suspects": [0, 2] },
+        });
+        let ceremony: PqCeremony = serde_json::from_value(json.clone()).expect("valid");
+
+        assert_eq!(serde_json::json!(ceremony), json);
+        assert_eq!(
+            ceremony.text(),
+            "making keys, 25% of 4 MB, 900 signatures an hour, about 30 min left, operator 1 is the slowest, no direct connection to \
+             the keys of operator 3, 2 trials FAILED, suspecting operators 0 and 2"
+        );
+    }
+
+    #[test]
     fn the_json_is_stable() {
         let progress = Progress {
             stage: Stage::Stock,
@@ -229,6 +267,7 @@ mod tests {
             stored_bytes: 5,
             without_stock: vec![0],
             without_backup: vec![1],
+            making: None,
         };
         let key = GroupKey(eth::PublicKeyBytes([1; 48]));
         let keys = PqKeys {

@@ -56,7 +56,7 @@ pub enum PeerMessage {
     /// then sends one copy, to the last of those requesters. No other peer gets a copy, so the block is lost if that requester fails to
     /// publish too.
     BlockRequest { slot: Slot, root: Root },
-    /// The response to a `BlockRequest`: the block with its payload and blobs. This message is used only before Gloas.
+    /// The response to a `BlockRequest`: the block with its payload and blobs before Gloas, and with its signatures from Izar on.
     WholeBlock(Arc<Proposal>),
     /// Votes and releases from the peer's keeper to this node's, from Izar on. The engine does not read them.
     Keeper { duty: Duty, messages: Vec<Vec<u8>> },

@@ -121,6 +121,26 @@ def vectors() -> Iterator[tuple[str, bytes]]:
     subject = (130).to_bytes(8) + bytes([2]) + (3).to_bytes(8) + bytes([5] * 32)
     vote = bytes([1]) + bytes([6] * 40) + subject + (257).to_bytes(4) + b"terms"
     yield "vote", vote + derive(secret, "signing", bytes([0, 1]), bytes([7] * 32), bytes([8] * 32), vote)
+    yield from joint_vectors(parameter)
+
+
+def joint_vectors(parameter: bytes) -> Iterator[tuple[str, bytes]]:
+    """Among four operators. Operator n's source is 32 times the byte n."""
+    names = [name for name in range(16) if name.bit_count() == 2]
+    drawers = [next(operator for operator in range(4) if not name >> operator & 1) for name in names]
+    seeds = [derive(bytes([at] * 32), "draw", parameter, name.to_bytes(2)) for name, at in zip(names, drawers, strict=True)]
+    seeds.append(derive(bytes(32), "draw vrf", parameter))
+    yield "drawn", digest("seeds", *(digest("seed", seed) for seed in seeds))
+
+    secret = bytes([3] * 32)
+    yield "link", derive(secret, "link", bytes([4] * 32), bytes([2, 1]))
+
+    attempt = digest("attempt", (5).to_bytes(4), bytes([3, 0, 1]), bytes([2] * 32))
+    salt = (0b1011).to_bytes(2) + digest("salt", parameter, attempt, bytes([4] * 96))[2:]
+    yield from (("salt", salt), ("stream", derive(secret, "stream", salt)))
+
+    # The unit tests make every fourth candidate a trial.
+    yield "trials", bytes(digest("trial", bytes([1] * 32), bytes([byte] * 20))[0] % 4 == 0 for byte in range(32))
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use crate::batch::Batch;
 use crate::derive::hash;
 use crate::opening::Opening;
-use crate::operators::SeedName;
+use crate::plan::{Plan, Size};
 use crate::record::{Failure, Passed};
 use crate::scheme::{Message, PublicKey};
 use crate::search::search;
@@ -21,11 +21,23 @@ use crate::shuffle::{COIN_LEAF, leaf_at};
 use crate::sponge::Digest;
 use crate::tree::Tree;
 
-/// The audit signs at the positions below this one, and nothing else ever does. Each signature costs a search, so unit tests make fewer.
-pub(crate) const AUDITED: usize = if cfg!(test) { 2 } else { crate::calendar::FIRST_POSITION as usize };
+/// The audit signs at the positions below this one, and nothing else ever does. Each signature costs a search, so tests make fewer.
+pub(crate) fn audited(size: Size) -> usize {
+    match size {
+        _ if cfg!(test) => 2,
+        Size::TestNetwork => 16,
+        _ => crate::calendar::FIRST_POSITION as usize,
+    }
+}
 
-/// The signatures whose terms travel together.
-const GROUP: usize = if cfg!(test) { 1 } else { 8 };
+/// The signatures whose terms travel together. A response then has at most 0.8 MB.
+fn group_size(operators: u8) -> usize {
+    match operators {
+        _ if cfg!(test) => 1,
+        ..=7 => 64,
+        _ => 8,
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -43,6 +55,8 @@ pub(crate) struct Audit {
     me: u8,
     operators: u8,
     leaves: u32,
+    audited: usize,
+    group: usize,
     key: PublicKey,
     message: Message,
     shuffle: Option<Root>,
@@ -59,21 +73,24 @@ impl Audit {
     pub(crate) fn new(
         me: u8,
         operators: u8,
-        leaves: u32,
+        plan: &Plan,
         key: PublicKey,
         message: Message,
         passed: Option<&Passed>,
     ) -> Audit {
+        let audited = audited(plan.size);
         Audit {
             me,
             operators,
-            leaves,
+            leaves: plan.leaves,
+            audited,
+            group: group_size(operators).min(audited),
             key,
             message,
             shuffle: passed.map(|passed| passed.shuffle),
             starts: Vec::new(),
             randomizers: passed.map_or(Vec::new(), |passed| passed.randomizers.as_chunks().0.to_vec()),
-            verified: if passed.is_some() { AUDITED } else { 0 },
+            verified: if passed.is_some() { audited } else { 0 },
             proof: Vec::new(),
             inbox: BTreeMap::new(),
         }
@@ -83,11 +100,10 @@ impl Audit {
     pub(crate) fn awaited(&self) -> Option<Round> {
         match self.shuffle {
             None => Some(Round::Coin),
-            Some(_) if self.verified == AUDITED => None,
+            Some(_) if self.verified == self.audited => None,
             Some(_) if self.starts.is_empty() => Some(Round::Votes),
-            Some(_) => {
-                (self.randomizers.len() == AUDITED).then_some(Round::Release((self.verified / GROUP) as u8))
-            }
+            Some(_) => (self.randomizers.len() == self.audited)
+                .then_some(Round::Release((self.verified / self.group) as u8)),
         }
     }
 
@@ -129,9 +145,10 @@ impl Audit {
 
         match round {
             Round::Coin => Some(vec![start(COIN_LEAF)]),
-            Round::Votes => (0..AUDITED).map(|position| self.leaf_at(position).map(start)).collect(),
+            Round::Votes => (0..self.audited).map(|position| self.leaf_at(position).map(start)).collect(),
             Round::Release(group) => {
-                (0..GROUP).map(|at| at_codeword(usize::from(group) * GROUP + at)).collect()
+                let size = self.group;
+                (0..size).map(|at| at_codeword(usize::from(group) * size + at)).collect()
             }
         }
     }
@@ -158,7 +175,7 @@ impl Audit {
     }
 
     pub(crate) fn passed(&self) -> Option<Passed> {
-        let shuffle = self.shuffle.filter(|_| self.verified == AUDITED)?;
+        let shuffle = self.shuffle.filter(|_| self.verified == self.audited)?;
         Some(Passed {
             shuffle,
             proof: self.proof.clone(),
@@ -174,18 +191,10 @@ impl Audit {
         seeds: &Seeds,
         unread: &mut BTreeMap<u8, &[u8]>,
     ) -> Result<Vec<Digest>, Failure> {
-        let mut lacking = BTreeMap::new();
-        for (peer, terms) in unread {
-            for name in SeedName::between(self.operators, *peer, self.me) {
-                let copy = terms.split_off(..opening.term_bytes()).ok_or(Failure::UnequalTerms)?;
-                if *lacking.entry(name).or_insert(copy) != copy {
-                    return Err(Failure::UnequalTerms);
-                }
-            }
-        }
-
+        let lacking =
+            opening.equal_copies((self.me, self.operators), unread).map_err(|_| Failure::UnequalTerms)?;
         let own = opening.terms(batch, seeds, self.me);
-        opening.unmask(batch, own.all().chain(lacking.values().copied())).ok_or(Failure::SpoiledLeaf)
+        opening.unmask(batch, own.all().chain(lacking)).ok_or(Failure::SpoiledLeaf)
     }
 
     fn verify(
@@ -210,7 +219,7 @@ impl Audit {
     fn leaf_at(&self, position: usize) -> Option<u32> {
         self.shuffle
             .as_ref()
-            .filter(|_| position < AUDITED)
+            .filter(|_| position < self.audited)
             .map(|seed| leaf_at(position as u32, self.leaves, seed))
     }
 }

@@ -1,13 +1,15 @@
 //! One keeper's part in making the keys of a plan, and in keeping their stock whole afterwards.
 //!
 //! ```text
-//! pair ─► the operator confirms the code ─► for each key: deal ─► download ─► compute the roots ─► audit ─► complete
+//! pair ─► the operator confirms the code ─┬─► exchange seeds ─► make the batches ─┬─► compute the roots ─► audit ─► complete
+//!                                         └─► a dealer makes them ─► download ────┘
 //! ```
 //!
 //! The keeper saves each result before it tells a peer. So it can crash at any moment, and the network may lose or repeat anything.
 
 mod exchange;
 mod handover;
+mod joint;
 mod progress;
 mod work;
 
@@ -21,23 +23,28 @@ use crate::audit::Audit;
 use crate::dealer::Dealer;
 use crate::derive::Secret;
 use crate::host::Host;
+use crate::joint::Making;
 use crate::messages::{Report, Topic, json};
 use crate::pairing::Pairing;
 use crate::plan::Terms;
 use crate::record::{Failure, Outcome, Record, Secrets};
 use crate::registration::possession_message;
 use crate::scheme::Parameter;
+use crate::seeds::Drawn;
 use crate::session::Ephemeral;
 use crate::stock::Stock;
 
 /// Call [`Ceremony::work`] while it has work. For each peer, send it a [`Ceremony::query`], which it gives to [`Ceremony::respond`], and
-/// pass the result to [`Ceremony::receive`].
+/// pass the result to [`Ceremony::receive`]. Without a dealer, also pass [`Ceremony::take_messages`] to the peers' [`Ceremony::deliver`].
 pub struct Ceremony<H> {
     pub(crate) host: H,
     pub(crate) record: Record,
     pub(crate) secrets: Secrets,
     pairing: Option<Pairing>,
     pub(crate) dealer: Option<Dealer>,
+    /// By operator, for the first key whose seeds this keeper lacks.
+    drawn: BTreeMap<u8, Drawn>,
+    pub(crate) making: Option<Making>,
     /// By key. A key has none until its manifest is there.
     pub(crate) stocks: BTreeMap<usize, Stock>,
     /// By key, from the moment that all keepers have the same statement.
@@ -69,6 +76,7 @@ impl<H: Host> Ceremony<H> {
             paired: None,
             is_confirmed: false,
             keys: Vec::new(),
+            making: None,
         };
         Ok(Ceremony::with(host, record, Secrets::default()))
     }
@@ -78,7 +86,8 @@ impl<H: Host> Ceremony<H> {
         let secrets: Secrets = serde_json::from_slice(secrets).ok()?;
         let fits =
             secrets.seeds.iter().map(|seeds| seeds.commitment()).eq(record.keys.iter().map(|key| key.seeds));
-        fits.then(|| Ceremony::with(host, record, secrets))
+        let is_making = record.terms.plan.dealer.is_none() && record.keys.is_empty();
+        (fits || is_making).then(|| Ceremony::with(host, record, secrets))
     }
 
     fn with(host: H, record: Record, secrets: Secrets) -> Ceremony<H> {
@@ -88,6 +97,8 @@ impl<H: Host> Ceremony<H> {
             secrets,
             pairing: None,
             dealer: None,
+            drawn: BTreeMap::new(),
+            making: None,
             stocks: BTreeMap::new(),
             audits: BTreeMap::new(),
             reports: BTreeMap::new(),
@@ -170,7 +181,7 @@ impl<H: Host> Ceremony<H> {
         let audit = Audit::new(
             *me,
             terms.operators,
-            terms.plan.leaves,
+            &terms.plan,
             roots.public_key,
             message,
             keys[key].passed.as_ref(),
@@ -193,9 +204,11 @@ impl<H: Host> Ceremony<H> {
         self.secrets.seeds.clear();
         self.stocks.clear();
         self.audits.clear();
-        (self.pairing, self.dealer) = (None, None);
+        self.drawn.clear();
+        (self.pairing, self.dealer, self.making, self.secrets.source) = (None, None, None, None);
 
         // In this order, a crash leaves no stock that nothing would delete.
+        self.host.delete_draft()?;
         self.host.delete_stock()?;
         self.save()
     }

@@ -2,9 +2,8 @@
 
 use std::fmt;
 
-use aes::Aes256;
-use ctr::Ctr128BE;
-use ctr::cipher::{KeyIvInit as _, StreamCipher as _};
+use aws_lc_rs::aead::{AES_256_GCM, LessSafeKey, UnboundKey};
+use aws_lc_rs::cipher::{AES_256, EncryptingKey, EncryptionContext, UnboundCipherKey};
 use eth::Root;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde::{Deserialize, Serialize};
@@ -34,7 +33,15 @@ impl Secret {
     /// XORs the key stream with this number into `bytes`: AES-256 in counter mode, with the number in the counter's first four bytes.
     pub(crate) fn add_stream(&self, number: u32, bytes: &mut [u8]) {
         let counter = (u128::from(number) << 96).to_be_bytes();
-        Ctr128BE::<Aes256>::new((&self.0).into(), (&counter).into()).apply_keystream(bytes);
+        let key = UnboundCipherKey::new(&AES_256, &self.0)
+            .and_then(EncryptingKey::ctr)
+            .expect("the key has 256 bits");
+        key.less_safe_encrypt(bytes, EncryptionContext::Iv128(counter.into())).expect("any length will do");
+    }
+
+    /// AES-256-GCM. The caller must never repeat a nonce.
+    pub(crate) fn cipher(&self) -> LessSafeKey {
+        LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &self.0).expect("the key has 256 bits"))
     }
 }
 

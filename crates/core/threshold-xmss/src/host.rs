@@ -3,13 +3,16 @@
 use crate::pairing::Code;
 use crate::record::Record;
 
-/// The disk and the randomness of one ceremony. `key` is a validator's position in the plan.
+/// The disk, the clock and the randomness of one ceremony. `key` is a validator's position in the plan.
 ///
 /// After an error, drop the ceremony and load it again: its memory may be ahead of the disk.
 pub trait Host {
     type Error;
 
     fn random(&mut self) -> [u8; 32];
+
+    /// The wall clock, in Unix milliseconds.
+    fn now_ms(&mut self) -> u64;
 
     /// The code that the operator has confirmed. The network process must be unable to change it.
     fn confirmed_code(&mut self) -> Option<Code>;
@@ -32,6 +35,12 @@ pub trait Host {
     fn write_manifest(&mut self, key: usize, bytes: &[u8]) -> Result<(), Self::Error>;
     fn write_batch(&mut self, key: usize, number: u32, bytes: &[u8]) -> Result<(), Self::Error>;
     fn sync(&mut self, key: usize) -> Result<(), Self::Error>;
+
+    /// The *draft* has an entry of [`DRAFT_ENTRY_BYTES`](crate::DRAFT_ENTRY_BYTES) for each batch that was made without a dealer, at the
+    /// place of its job. A crash may lose or damage any.
+    fn read_draft(&mut self) -> Vec<u8>;
+    fn write_draft(&mut self, job: u32, entry: &[u8]) -> Result<(), Self::Error>;
+    fn delete_draft(&mut self) -> Result<(), Self::Error>;
 
     /// Deletes all manifests, batches and VRF caches.
     fn delete_stock(&mut self) -> Result<(), Self::Error>;

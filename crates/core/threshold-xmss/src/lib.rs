@@ -2,7 +2,7 @@
 //!
 //! **No cryptographer has reviewed the protocol. One leaf that is planted, leaked or opened twice can give away the whole key.**
 //!
-//! **Never here:** a clock, a socket, a file or a source of randomness. A [`Host`] supplies the last two.
+//! **Never here:** a clock, a socket, a file or a source of randomness. A [`Host`] supplies what is needed.
 //!
 //! Terms: a *leaf* is a one-time key, which consists of hash *chains*. A *codeword* names one step in each chain, and a signature *opens*
 //! the leaf at those steps. A *mask* hides a chain's value, and is the XOR of one *term* from each seed. The masked leaves are the *stock*,
@@ -20,6 +20,7 @@ mod ceremony;
 mod dealer;
 mod derive;
 mod host;
+mod joint;
 mod manifest;
 mod messages;
 mod opening;
@@ -47,9 +48,10 @@ pub use calendar::{Calendar, Rate};
 pub use ceremony::{Ceremony, Pace, Progress, Stage};
 pub use dealer::Dealer;
 pub use host::Host;
+pub use joint::{DRAFT_ENTRY_BYTES, MAX_LINK_BYTES, MakingProgress, Network};
 pub use manifest::MAX_MANIFEST_BYTES;
 pub use messages::{MAX_QUERY_BYTES, MAX_RESPONSE_BYTES, ceremony_of};
-pub use operators::{MAX_OPERATORS, MIN_OPERATORS};
+pub use operators::{MAX_OPERATORS, MIN_JOINT_OPERATORS, MIN_OPERATORS};
 pub use pairing::Code;
 pub use plan::{MAX_VALIDATORS, Plan, Size, Terms, VRF_SLOTS};
 pub use record::{Failure, Key, Outcome, Record};

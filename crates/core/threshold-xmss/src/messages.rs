@@ -4,7 +4,9 @@ use eth::Root;
 use serde::{Deserialize, Serialize};
 
 use crate::audit::Round;
+use crate::joint::Request;
 use crate::manifest::MAX_MANIFEST_BYTES;
+use crate::plan::Size;
 use crate::record::Outcome;
 use crate::seeds::Seeds;
 use crate::session::Offer;
@@ -12,8 +14,10 @@ use crate::session::Offer;
 pub const MAX_QUERY_BYTES: usize = 4 << 10;
 pub const MAX_RESPONSE_BYTES: usize = MAX_MANIFEST_BYTES;
 
-/// The most batches in one response: 207 kB, which take a third of a second at 5 Mbit/s.
-pub(crate) const MAX_BATCHES: u32 = 2;
+/// The most batches in one response: 207 kB, which take a third of a second at 5 Mbit/s. A test network is in more of a hurry.
+pub(crate) fn max_batches(size: Size) -> u32 {
+    if size == Size::TestNetwork { 8 } else { 2 }
+}
 
 /// A query, as JSON. An empty response means "not yet".
 #[derive(Serialize, Deserialize)]
@@ -63,11 +67,23 @@ pub(crate) enum Topic {
         statement: Root,
         round: Round,
     },
+    /// What the responder has drawn, as JSON in a session.
+    Seeds {
+        key: usize,
+    },
+    /// In a session, unless it asks for a batch.
+    Making(Request),
 }
 
 impl Topic {
     pub(crate) fn needs_session(self) -> bool {
-        matches!(self, Topic::Report | Topic::Deal { .. } | Topic::Audit { .. })
+        !matches!(
+            self,
+            Topic::Greeting
+                | Topic::Manifest { .. }
+                | Topic::Batches { .. }
+                | Topic::Making(Request::Batch { .. })
+        )
     }
 }
 

@@ -1,6 +1,8 @@
 //! Which operator holds which seed. Operators are numbered from 0, as in the cluster lock.
 
 pub const MIN_OPERATORS: usize = 2;
+/// Two operators need a dealer, because each would see the other's shares.
+pub const MIN_JOINT_OPERATORS: usize = 3;
 /// Ten operators hold 84 seeds each for one key, and thirteen would hold 495.
 pub const MAX_OPERATORS: usize = 10;
 
@@ -17,6 +19,15 @@ impl SeedName {
 
     pub(crate) fn is_held_by(self, operator: u8) -> bool {
         self.0 >> operator & 1 == 0
+    }
+
+    /// Draws the seed if there is no dealer.
+    pub(crate) fn first_holder(self) -> u8 {
+        self.0.trailing_ones() as u8
+    }
+
+    pub(crate) fn to_bytes(self) -> [u8; 2] {
+        self.0.to_be_bytes()
     }
 
     /// The seeds that `sender` holds and `receiver` lacks.

@@ -9,7 +9,7 @@ use crate::batch::{BATCH_BYTES, BATCH_LEAVES};
 use crate::calendar::{Calendar, FIRST_POSITION, Rate};
 use crate::derive::hash;
 use crate::manifest::MAX_LEAVES;
-use crate::operators::{MAX_OPERATORS, MIN_OPERATORS};
+use crate::operators::{MAX_OPERATORS, MIN_JOINT_OPERATORS, MIN_OPERATORS};
 use crate::scheme::{Parameter, cut};
 
 /// The most keys of one ceremony. Each VRF tree takes every operator half a minute.
@@ -21,6 +21,9 @@ pub const VRF_SLOTS: u32 = 1 << 25;
 /// The leaves of the coin and the audit.
 const SPENT_LEAVES: u32 = FIRST_POSITION + 1;
 const MIN_LEAVES: u32 = 512;
+
+/// Unit tests audit few leaves, and make few.
+const FEWEST_LEAVES: u32 = if cfg!(test) { 32 } else { MIN_LEAVES };
 
 /// The epochs of a year on mainnet.
 const YEAR: u64 = 82_125;
@@ -84,8 +87,8 @@ impl Size {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
-    /// The operator who makes the keys, and so sees them.
-    pub dealer: u8,
+    /// The operator who makes the keys, and so sees them. Without one, the operators make them together.
+    pub dealer: Option<u8>,
     /// The BLS keys of the validators. They need not be in the cluster lock.
     pub validators: Vec<PublicKeyBytes>,
     /// The validators that are not in the lock, and that the cluster runs from Izar on. Each has its fee recipient.
@@ -115,7 +118,13 @@ impl Plan {
             Err(format!(
                 "a suggestion can make post-quantum keys for 1 to {MAX_VALIDATORS} different validators"
             ))
-        } else if !(MIN_LEAVES..=MAX_LEAVES).contains(&self.leaves)
+        } else if self.dealer.is_none() && operators < MIN_JOINT_OPERATORS {
+            Err("two operators cannot make post-quantum keys without a dealer: add --dealer".to_owned())
+        } else if self.dealer.is_none() && self.all_leaves() > MAX_LEAVES.into() {
+            Err(format!(
+                "without a dealer, a suggestion can make up to {MAX_LEAVES} leaves, which take weeks: choose fewer validators"
+            ))
+        } else if !(FEWEST_LEAVES..=MAX_LEAVES).contains(&self.leaves)
             || !self.leaves.is_multiple_of(BATCH_LEAVES)
         {
             Err(format!(
@@ -123,7 +132,7 @@ impl Plan {
             ))
         } else if self.joining.keys().any(|key| !self.validators.contains(key)) {
             Err("a joining validator gets no key".to_owned())
-        } else if usize::from(self.dealer) >= operators || !has_slots {
+        } else if self.dealer.is_some_and(|dealer| usize::from(dealer) >= operators) || !has_slots {
             Err("its dealer or its range of slots does not exist".to_owned())
         } else {
             Ok(())
@@ -139,6 +148,10 @@ impl Plan {
 
     pub(crate) fn batches(&self) -> u32 {
         self.leaves / BATCH_LEAVES
+    }
+
+    pub fn all_leaves(&self) -> u64 {
+        self.validators.len() as u64 * u64::from(self.leaves)
     }
 
     /// What each operator stores for all keys of the plan.
@@ -168,7 +181,7 @@ impl Terms {
         let joining =
             Vec::from_iter(joining.iter().flat_map(|(key, recipient)| key.0.into_iter().chain(recipient.0)));
 
-        let bytes = [self.operators, *dealer, *size as u8];
+        let bytes = [self.operators, dealer.unwrap_or(u8::MAX), *size as u8];
         hash(
             "terms",
             &[&self.id.0, &self.chain_id.to_be_bytes(), &bytes, numbers.as_flattened(), &keys, &joining],

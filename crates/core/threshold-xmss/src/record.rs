@@ -6,6 +6,7 @@ use eth::{PublicKeyBytes, Root};
 use serde::{Deserialize, Serialize};
 
 use crate::derive::{Secret, hash};
+use crate::joint::{Kept, Members};
 use crate::pairing::{Code, Paired};
 use crate::plan::Terms;
 use crate::scheme::{PublicKey, VrfRoot};
@@ -20,8 +21,10 @@ pub struct Record {
     pub(crate) paired: Option<Paired>,
     /// Whether the operator has confirmed the code of `paired`, which then never changes.
     pub(crate) is_confirmed: bool,
-    /// The keys that have been dealt, in the order of the plan's validators.
+    /// The keys that have a manifest, in the order of the plan's validators.
     pub(crate) keys: Vec<KeyRecord>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) making: Option<Kept>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +46,8 @@ pub enum Failure {
     DifferentKey(u8),
     UnequalTerms,
     SpoiledLeaf,
+    /// With the suspects, one bit for each.
+    Spoiled(u16),
 }
 
 impl Failure {
@@ -54,6 +59,10 @@ impl Failure {
             Failure::DifferentKey(peer) => format!("operator {peer} has a different key"),
             Failure::UnequalTerms => "the operators' seeds gave different values in the audit".to_owned(),
             Failure::SpoiledLeaf => "a leaf could not sign in the audit".to_owned(),
+            Failure::Spoiled(suspects) => {
+                let suspects = Vec::from_iter(Members(suspects).iter().map(|operator| operator.to_string()));
+                format!("every quorum has made spoiled leaves. Suspected operators: {}", suspects.join(", "))
+            }
         }
     }
 }
@@ -134,6 +143,9 @@ impl Record {
 pub(crate) struct Secrets {
     /// By peer.
     pub(crate) channel_keys: BTreeMap<u8, Secret>,
-    /// As in [`Record::keys`]. The dealer has all seeds until the ceremony is complete.
+    /// By key. The dealer has all seeds until the ceremony is complete.
     pub(crate) seeds: Vec<Seeds>,
+    /// Without a dealer, this keeper draws its seeds from this until the manifests are stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) source: Option<Secret>,
 }

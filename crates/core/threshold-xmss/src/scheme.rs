@@ -109,14 +109,21 @@ impl Parameter {
 
         let mut joined = vec![0; length * outputs.len()];
         for (place, (address, input)) in joined.chunks_exact_mut(length).zip(inputs) {
-            place[..DIGEST_BYTES].copy_from_slice(&self.0);
-            place[DIGEST_BYTES..PREFIX_BYTES].copy_from_slice(&address.to_bytes());
+            place[..PREFIX_BYTES].copy_from_slice(&self.prefix(address));
             place[PREFIX_BYTES..].copy_from_slice(input);
         }
 
         hash_each(&joined, length, &mut outputs);
         wipe(&mut joined);
         outputs
+    }
+
+    /// What precedes the input of the hash at this address.
+    pub(crate) fn prefix(&self, address: Address) -> [u8; PREFIX_BYTES] {
+        let mut prefix = [0; PREFIX_BYTES];
+        prefix[..DIGEST_BYTES].copy_from_slice(&self.0);
+        prefix[DIGEST_BYTES..].copy_from_slice(&address.to_bytes());
+        prefix
     }
 
     pub(crate) fn hash(&self, address: Address, input: &[u8]) -> Digest {

@@ -46,9 +46,59 @@ impl Seeds {
             && names.iter().zip(masks).all(fits)
     }
 
+    /// Takes what each operator has drawn for this one.
+    pub(crate) fn assemble(drawn: impl Iterator<Item = Drawn>) -> Seeds {
+        let (mut masks, mut hashes, mut vrf) = (BTreeMap::new(), BTreeMap::new(), None);
+        for part in drawn {
+            masks.extend(part.masks);
+            hashes.extend(part.hashes);
+            vrf = vrf.or(part.vrf);
+        }
+
+        let vrf = vrf.expect("operator 0 draws it");
+        Seeds { hashes: hashes.into_values().chain([hash_of(&vrf)]).collect(), masks, vrf }
+    }
+
     /// What all operators compare.
     pub(crate) fn commitment(&self) -> Root {
         hash("seeds", &Vec::from_iter(self.hashes.iter().map(|hash| &hash.0[..])))
+    }
+}
+
+/// The seeds that one operator draws as their first holder, as far as another may know them.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Drawn {
+    masks: BTreeMap<SeedName, Secret>,
+    hashes: BTreeMap<SeedName, Root>,
+    /// From operator 0.
+    vrf: Option<Secret>,
+}
+
+impl Drawn {
+    /// The source gives only seeds that the sender holds anyway.
+    pub(crate) fn new(
+        source: &Secret,
+        parameter: &Parameter,
+        [sender, receiver]: [u8; 2],
+        operators: u8,
+    ) -> Drawn {
+        let names = SeedName::all(operators).filter(|name| name.first_holder() == sender);
+        let mut masks = BTreeMap::from_iter(
+            names.map(|name| (name, source.derive("draw", &[&parameter.0, &name.to_bytes()]))),
+        );
+
+        let hashes = masks.iter().map(|(name, seed)| (*name, hash_of(seed))).collect();
+        masks.retain(|name, _| name.is_held_by(receiver));
+        Drawn { masks, hashes, vrf: (sender == 0).then(|| source.derive("draw vrf", &[&parameter.0])) }
+    }
+
+    pub(crate) fn is_from(&self, [sender, receiver]: [u8; 2], operators: u8) -> bool {
+        let names = || SeedName::all(operators).filter(|name| name.first_holder() == sender);
+        self.vrf.is_some() == (sender == 0)
+            && self.hashes.keys().copied().eq(names())
+            && self.masks.keys().copied().eq(names().filter(|name| name.is_held_by(receiver)))
+            && self.masks.iter().all(|(name, seed)| self.hashes[name] == hash_of(seed))
     }
 }
 

@@ -3,8 +3,7 @@
 //! Each query has a fresh X-Wing key (ML-KEM-768 with X25519), which never reaches a disk. So a recording stays unreadable even if every
 //! stored key is stolen later. The pair's channel key authenticates both the query and the response.
 
-use aes_gcm::aead::{Aead as _, KeyInit as _};
-use aes_gcm::{Aes256Gcm, Nonce};
+use aws_lc_rs::aead::{Aad, Nonce};
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
 use x_wing::{
@@ -73,19 +72,21 @@ impl Session<'_> {
     /// The offer must be authentic.
     pub(crate) fn seal(&self, offer: &Offer, content: &[u8], random: &Secret) -> Option<Vec<u8>> {
         let (capsule, secret) = encapsulate(&offer.key, random)?;
-        let sealed = self.cipher(&offer.key, &capsule, &secret).encrypt(&Nonce::default(), content).ok()?;
-        Some([capsule, sealed].concat())
+        let cipher = self.response_key(&offer.key, &capsule, &secret).cipher();
+
+        let mut sealed = content.to_vec();
+        let tag = cipher.seal_in_place_separate_tag(nonce(), Aad::empty(), &mut sealed).ok()?;
+        Some([&capsule, &sealed, tag.as_ref()].concat())
     }
 
     pub(crate) fn open(&self, own: &Ephemeral, response: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let (capsule, sealed) = response.split_at_checked(CIPHERTEXT_SIZE)?;
-        let cipher = self.cipher(&own.offer(), capsule, &own.decapsulate(capsule)?);
-        cipher.decrypt(&Nonce::default(), sealed).ok().map(Zeroizing::new)
-    }
+        let cipher = self.response_key(&own.offer(), capsule, &own.decapsulate(capsule)?).cipher();
 
-    /// Each capsule gives a new key, so the nonce can be zero.
-    fn cipher(&self, offer: &[u8], capsule: &[u8], secret: &Secret) -> Aes256Gcm {
-        Aes256Gcm::new((&self.response_key(offer, capsule, secret).0).into())
+        let mut content = Zeroizing::new(sealed.to_vec());
+        let length = cipher.open_in_place(nonce(), Aad::empty(), &mut content).ok()?.len();
+        content.truncate(length);
+        Some(content)
     }
 
     pub(crate) fn response_key(&self, offer: &[u8], capsule: &[u8], secret: &Secret) -> Secret {
@@ -96,4 +97,9 @@ impl Session<'_> {
         let ends = [self.requester, self.responder];
         self.channel_key.derive(label, &[&[&ends[..], self.topic], parts].concat())
     }
+}
+
+/// Each capsule gives a new key, so the nonce can be zero.
+fn nonce() -> Nonce {
+    Nonce::assume_unique_for_key([0; 12])
 }

@@ -3,7 +3,7 @@
 use keccak::{Backend, BackendClosure, Keccak, ParState1600};
 use zeroize::Zeroize;
 
-const RATE: usize = 136;
+pub(crate) const RATE: usize = 136;
 
 pub(crate) const DIGEST_BYTES: usize = 20;
 

@@ -5,6 +5,7 @@ mod crashes;
 mod derivations;
 mod hostile_node;
 mod signing;
+mod without_dealer;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -22,6 +23,8 @@ struct Disk {
     stock: BTreeMap<(usize, Option<u32>), Vec<u8>>,
     unsynced: Vec<(usize, Option<u32>)>,
     vrf_caches: BTreeMap<usize, Vec<u8>>,
+    draft: Vec<u8>,
+    now_ms: u64,
     confirmed: Option<Code>,
     has_backup: bool,
     /// The power fails at the write that brings this to zero.
@@ -61,6 +64,27 @@ impl Host for Machine {
 
     fn random(&mut self) -> [u8; 32] {
         std::array::from_fn(|_| self.random.u8(..))
+    }
+
+    fn now_ms(&mut self) -> u64 {
+        self.disk.borrow().now_ms
+    }
+
+    fn read_draft(&mut self) -> Vec<u8> {
+        self.disk.borrow().draft.clone()
+    }
+
+    fn write_draft(&mut self, job: u32, entry: &[u8]) -> Result<(), PowerCut> {
+        let (mut disk, end) = (self.disk.borrow_mut(), (job as usize + 1) * DRAFT_ENTRY_BYTES);
+        let draft = &mut disk.write()?.draft;
+        draft.resize(draft.len().max(end), 0);
+        draft[end - DRAFT_ENTRY_BYTES..end].copy_from_slice(entry);
+        Ok(())
+    }
+
+    fn delete_draft(&mut self) -> Result<(), PowerCut> {
+        self.disk.borrow_mut().draft.clear();
+        Ok(())
     }
 
     fn confirmed_code(&mut self) -> Option<Code> {
@@ -117,7 +141,7 @@ const CHAIN_ID: u64 = 560_048;
 pub(crate) fn terms(operators: u8, keys: u8) -> Terms {
     let validators = (1..=keys).map(|byte| PublicKeyBytes([byte; 48])).collect();
     let plan = Plan {
-        dealer: 0,
+        dealer: Some(0),
         validators,
         joining: BTreeMap::new(),
         size: Size::Core,
@@ -281,7 +305,7 @@ fn clusters_of_two_to_seven_make_a_key_that_the_verifier_accepts() {
 #[ignore = "takes over five seconds"]
 fn a_cluster_of_ten_does_so_with_its_last_operator_as_dealer() {
     let mut terms = terms(10, 1);
-    terms.plan.dealer = 9;
+    terms.plan.dealer = Some(9);
     Cluster::new(terms).finish();
 }
 

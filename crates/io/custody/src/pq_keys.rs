@@ -9,6 +9,7 @@
 //!     state.json           by the keeper: the public record, and the seeds
 //!     progress.json        by the keeper, for the commands
 //!     N.manifest, N.stock  by the keeper: the public stock of key N
+//!     draft                by the keeper: the hashes of the batches, while they are made without a dealer
 //!     N.vrf                by the keeper: the upper part of its VRF tree
 //! ```
 //!
@@ -17,6 +18,7 @@
 mod dates_file;
 mod directory;
 mod disk;
+mod outbox;
 mod signer;
 mod state_file;
 mod thread;

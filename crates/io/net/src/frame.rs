@@ -43,6 +43,10 @@ impl Frame {
         Frame(Bytes::from_owner(Zeroizing::new([length, message].concat())))
     }
 
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+
     /// The size on the wire, in bytes.
     pub(crate) fn len(&self) -> usize {
         self.0.len()

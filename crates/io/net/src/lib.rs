@@ -26,6 +26,7 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_types)] // This crate does I/O and needs a clock.
 
+pub mod bulk;
 pub mod ceremony;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;

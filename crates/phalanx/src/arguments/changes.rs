@@ -92,6 +92,7 @@ pub(crate) enum Suggest {
     ///
     /// Every operator approves, and then compares a verification code with `phalanx pq-keys`. The cluster keeps earning meanwhile. The
     /// owner registers the finished keys with `phalanx validators register`.
+    #[command(mut_arg("valid_for", |flag| flag.default_value("30d")))]
     PqKeys {
         #[command(flatten)]
         keys: super::PqPlanFlags,

@@ -40,7 +40,7 @@ const SHORT: &[(&str, &str, &str)] = &[
     ("suggest exit-files", "validators no-wait yes data-dir", "/srv/ejector/messages"),
     ("suggest validators", "withdrawal-address fee-recipient-address yes data-dir", "2"),
     ("suggest remove-validators", "validators withdrawn yes data-dir", "--withdrawn"),
-    ("suggest pq-keys", "dealer validators size yes data-dir", "--dealer"),
+    ("suggest pq-keys", "validators size dealer yes data-dir", "--validators 1234567"),
     ("suggest new-shares", "yes data-dir", "--data-dir node0"),
     ("suggest replace-operator", "no-wait invitation-validity data-dir", "2"),
     ("suggest add-operator", "no-wait invitation-validity data-dir", "--no-wait"),

@@ -33,9 +33,9 @@ pub(crate) enum PqKeys {
 
 #[derive(Debug, Args)]
 pub(crate) struct PqPlanFlags {
-    /// Make the keys on this machine, which sees them in full
-    #[arg(long, required = true)]
-    dealer: bool,
+    /// Make the keys on this machine, which sees them in full. That takes minutes instead of days
+    #[arg(long)]
+    pub(crate) dealer: bool,
     /// Up to 64 validator indices or public keys. They may run on another client until Izar [default: the cluster's validators without
     /// such a key]
     #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',')]

@@ -26,7 +26,7 @@ pub(crate) enum Validators {
     Withdraw(Box<ValidatorsWithdraw>),
     /// Print a transaction to exit validators without the operators
     ///
-    /// Use this if the cluster can no longer sign. On a working cluster, use `phalanx suggest exit`, which costs no gas.
+    /// Use this if the cluster can no longer sign. Before Izar, `phalanx suggest exit` costs no gas.
     Exit(Box<ForWallet>),
     /// Print a transaction to register validators' post-quantum keys for the Izar fork
     ///

@@ -114,7 +114,10 @@ fn list(node: &NodeFiles, running: &RunningNode, is_json: bool) -> anyhow::Resul
             .map(|time| format!("Registrations must be final before {}.", cluster::utc_time(time))),
     );
     if lines.is_empty() {
-        lines.push("No post-quantum keys. Make them with `phalanx suggest pq-keys --dealer`, or see `phalanx changes`.".to_owned());
+        lines.push(
+            "No post-quantum keys. Make them with `phalanx suggest pq-keys`, or see `phalanx changes`."
+                .to_owned(),
+        );
     }
     terminal::say(&lines.join("\n"))
 }

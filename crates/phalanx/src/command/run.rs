@@ -247,6 +247,7 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         graffiti: arguments.graffiti.clone(),
         record_minutes: arguments.record_minutes,
         optional_requests: arguments.optional_requests,
+        pq_upload_mbit: arguments.pq_upload_mbit,
         nickname: arguments.nickname.clone(),
         fleet_cluster: crate::fleet::Fleet::around(&arguments.node.data_dir).map(|(_, name)| name),
         peer_names: arguments.peer_names.clone(),

@@ -198,8 +198,8 @@ const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients b
     doppelganger_epochs duty exit exit_epoch foreign fork from graffiti head_spread_ms id invitation keymanager_auth_token kill \
     last_justified log_level name network new_operator_enr new_operator_enrs new_threshold nickname node_flags nodes num_validators number \
     old_operator_enr one_subcommittee_from operator_enrs operator_enrs_to_remove optional_requests p2p_addresses p2p_external_hostname \
-    p2p_max_connections p2p_max_reservations p2p_peers participating_operator_enrs pace_factor payload_kib peer_names record_minutes reorg replace \
-    restart round_trip_ms seed signature slot_ms slots slots_per_epoch slow_node source switch testnet_capella_hard_fork testnet_chain_id \
+    p2p_max_connections p2p_max_reservations p2p_peers participating_operator_enrs pace_factor payload_kib peer_names pq_upload_mbit \
+    record_minutes reorg replace restart round_trip_ms seed signature slot_ms slots slots_per_epoch slow_node source switch testnet_capella_hard_fork testnet_chain_id \
     testnet_fork_version testnet_genesis_timestamp testnet_name testnet_slots_per_epoch threshold to uplink_mbit validators year";
 
 fn tables(flag: &Arg) -> Option<&'static [Table]> {

@@ -137,6 +137,7 @@ fn the_flags_of_run_are_these() {
         "builder-min-bid",
         "graffiti",
         "optional-requests",
+        "pq-upload-mbit",
         "overrides-file",
         "validator-keys-dir",
         "validator-keys-password-file",

@@ -101,6 +101,8 @@ pub struct Config {
     /// Which beacon node requests to send besides those that duties need, for example to fetch rewards. The choices are none, only those
     /// that need no historical beacon state, or all.
     pub optional_requests: OptionalRequests,
+    /// The most that the node uploads while it makes post-quantum keys without a dealer, in Mbit/s.
+    pub pq_upload_mbit: u32,
     pub nickname: String,
     /// The name that identifies this node's cluster when the operator manages nodes in several clusters with `phalanx fleet`. It is the
     /// name of the node's data directory. `None` for a standalone node.

@@ -139,7 +139,7 @@ fn unregistered(keys: &PqKeys) -> Option<Finding> {
     let step = match has_key {
         _ if keys.are_signing => "If this node has lost the keys, restore a backup that was made after them.",
         true => REGISTER,
-        false => "Run `phalanx suggest pq-keys --dealer`.",
+        false => "Run `phalanx suggest pq-keys`.",
     };
 
     let cause = format!("no post-quantum key is registered for {}", first_keys(validators.iter()));

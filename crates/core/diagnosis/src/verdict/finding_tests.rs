@@ -422,6 +422,7 @@ fn a_foreign_registration_is_a_problem_and_a_missing_one_only_once_izar_has_a_da
             stage: threshold_xmss::Stage::Complete,
             waiting_for: Vec::new(),
             stored_bytes: 1,
+            making: None,
             without_stock: Vec::new(),
             without_backup: Vec::new(),
         };

@@ -7,7 +7,7 @@ use crate::audit::Round;
 use crate::batch::BATCH_BYTES;
 use crate::host::Host;
 use crate::manifest::Manifest;
-use crate::messages::{Deal, MAX_BATCHES, Query, Report, Topic, json};
+use crate::messages::{Deal, Query, Report, Topic, json, max_batches};
 use crate::pairing::Greeting;
 use crate::record::{Failure, KeyRecord, Outcome};
 use crate::session::{Ephemeral, Session};
@@ -65,6 +65,8 @@ impl<H: Host> Ceremony<H> {
             Topic::Batches { key, first, count } => self.take_batches(key, first, count, &content)?,
             Topic::Report => self.take_report(peer, &content),
             Topic::Deal { key } => self.take_deal(key, &content)?,
+            Topic::Seeds { key } => self.take_seeds(peer, key, &content)?,
+            Topic::Making(request) => self.take_answer(peer, request, &content)?,
             Topic::Audit { key, round, .. } => {
                 self.audits.get_mut(&key).is_some_and(|it| it.receive(peer, round, content))
             }
@@ -77,7 +79,11 @@ impl<H: Host> Ceremony<H> {
     }
 
     fn wanted_from(&mut self, peer: u8) -> Option<Topic> {
-        let (report, dealer) = (self.reports.get(&peer)?, self.record.terms.plan.dealer);
+        if let Some(topic) = self.wanted_jointly(peer) {
+            return Some(topic);
+        }
+        let (report, plan) = (self.reports.get(&peer)?, &self.record.terms.plan);
+        let is_dealer = plan.dealer == Some(peer);
 
         for (key, record) in self.record.keys.iter().enumerate() {
             if let Some((round, statement)) =
@@ -87,17 +93,21 @@ impl<H: Host> Ceremony<H> {
                 return Some(Topic::Audit { key, statement, round });
             }
 
-            // A peer that has computed the roots had every batch, and can have lost only some.
-            if report.keys.get(key).is_some_and(|theirs| peer == dealer || theirs.statement.is_some()) {
+            // A peer that has made the key or computed its roots had every batch, and can have lost only some.
+            if report
+                .keys
+                .get(key)
+                .is_some_and(|theirs| is_dealer || plan.dealer.is_none() || theirs.statement.is_some())
+            {
                 let Some(stock) = self.stocks.get_mut(&key) else { return Some(Topic::Manifest { key }) };
-                if let Some((first, count)) = stock.next_missing(MAX_BATCHES) {
+                if let Some((first, count)) = stock.next_missing(max_batches(plan.size)) {
                     return Some(Topic::Batches { key, first, count });
                 }
             }
         }
 
         let key = self.record.keys.len();
-        let is_dealt = peer == dealer && key < report.keys.len().min(self.record.terms.plan.validators.len());
+        let is_dealt = is_dealer && key < report.keys.len().min(plan.validators.len());
         is_dealt.then_some(Topic::Deal { key })
     }
 
@@ -127,8 +137,10 @@ impl<H: Host> Ceremony<H> {
             }
             Topic::Manifest { key } => Some(self.stocks.get(&key)?.manifest.bytes.clone()),
             Topic::Batches { key, first, count } => {
-                let (stock, numbers) =
-                    (self.stocks.get_mut(&key)?, first..first.checked_add(count.min(MAX_BATCHES))?);
+                let (stock, numbers) = (
+                    self.stocks.get_mut(&key)?,
+                    first..first.checked_add(count.min(max_batches(self.record.terms.plan.size)))?,
+                );
                 Some(
                     Vec::from_iter(
                         numbers.map_while(|number| Some(stock.read(number, &mut self.host)?.bytes)),
@@ -143,7 +155,7 @@ impl<H: Host> Ceremony<H> {
                 Some(json(&Report { outcome: self.record.outcome, keys, has_backup: self.has_own_backup() }))
             }
             Topic::Deal { key }
-                if self.is_unfinished() && self.record.me == self.record.terms.plan.dealer =>
+                if self.is_unfinished() && Some(self.record.me) == self.record.terms.plan.dealer =>
             {
                 Some(json(&Deal {
                     manifest: self.record.keys.get(key)?.manifest,
@@ -155,6 +167,8 @@ impl<H: Host> Ceremony<H> {
             {
                 self.terms_for(peer, key, round)
             }
+            Topic::Seeds { key } => self.drawn_for(peer, key).map(|drawn| json(&drawn)),
+            Topic::Making(request) => self.answer(peer, request),
             Topic::Deal { .. } | Topic::Audit { .. } => None,
         }
     }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Ceremony;
 use crate::batch::BATCH_BYTES;
 use crate::host::Host;
+use crate::joint::MakingProgress;
 use crate::record::{Failure, Outcome};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +18,9 @@ pub struct Progress {
     /// The operators, including this one, that have not reported the whole stock of the complete keys, or a backup of them.
     pub without_stock: Vec<u8>,
     pub without_backup: Vec<u8>,
+    /// Present while the operators make the batches together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub making: Option<MakingProgress>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +29,7 @@ pub enum Stage {
     Pairing,
     /// This operator has to compare the code.
     Unconfirmed,
-    /// The dealer makes the stock, or the others download it.
+    /// The stock is being made or downloaded.
     Stock,
     /// This keeper computes a VRF tree.
     Roots,
@@ -50,6 +54,7 @@ impl<H: Host> Ceremony<H> {
             Outcome::Complete => (Stage::Complete, Vec::new()),
             _ if self.record.paired.is_none() => (Stage::Pairing, self.missing_greetings()),
             _ if !self.record.is_confirmed => (Stage::Unconfirmed, Vec::new()),
+            _ if let Some(making) = &self.making => (Stage::Stock, making.absent()),
             _ if self.key_without_roots().is_some() => (Stage::Roots, Vec::new()),
             _ if !has_stock(me) => (Stage::Stock, peers_that(&|peer| !self.reports.contains_key(&peer))),
             _ if self.has_passed(me) => (Stage::Audit, peers_that(&|peer| !self.has_passed(peer))),
@@ -57,13 +62,16 @@ impl<H: Host> Ceremony<H> {
         };
 
         let dealt = self.dealer.as_ref().map(|dealer| dealer.manifest.batches());
-        let batches: u64 = self.stocks.values().map(|stock| stock.intact()).chain(dealt).map(u64::from).sum();
+        let made = self.making.as_ref().map(|making| making.stored_batches());
+        let batches: u64 =
+            self.stocks.values().map(|stock| stock.intact()).chain(dealt).chain(made).map(u64::from).sum();
         Progress {
             stage,
             waiting_for,
             stored_bytes: batches * BATCH_BYTES as u64,
             without_stock: operators().filter(|operator| !has_stock(*operator)).collect(),
             without_backup: operators().filter(|operator| !has_backup(*operator)).collect(),
+            making: self.making.as_ref().map(|making| making.progress()),
         }
     }
 }

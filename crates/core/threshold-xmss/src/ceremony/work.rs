@@ -34,6 +34,7 @@ impl<H: Host> Ceremony<H> {
                     || self.scan()
                     || self.compute_roots()?
                     || self.deal()?
+                    || self.make_jointly()?
                     || self.complete()?
             }
         };
@@ -56,7 +57,7 @@ impl<H: Host> Ceremony<H> {
 
     fn deal(&mut self) -> Result<bool, H::Error> {
         let (terms, key) = (&self.record.terms, self.record.keys.len());
-        if terms.plan.dealer != self.record.me || key == terms.plan.validators.len() {
+        if terms.plan.dealer != Some(self.record.me) || key == terms.plan.validators.len() {
             return Ok(false);
         }
 

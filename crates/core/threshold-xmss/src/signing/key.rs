@@ -5,16 +5,12 @@ use std::collections::BTreeMap;
 use eth::{PublicKeyBytes, Root};
 use eth_xmss_vrf::vrf;
 
-use crate::batch::Batch;
 use crate::calendar::Calendar;
 use crate::derive::Secret;
 use crate::manifest::Manifest;
-use crate::opening::{Opening, Terms};
-use crate::operators::SeedName;
 use crate::scheme::PublicKey;
 use crate::seeds::Seeds;
 use crate::shuffle::leaf_at;
-use crate::sponge::Digest;
 use crate::tree::Tree;
 
 /// Comes from [`Ceremony::take_signing_keys`](crate::Ceremony::take_signing_keys).
@@ -56,29 +52,5 @@ impl SigningKey {
                 .derive("signing", &[&ends, &self.statement.0, &self.shuffle.0, body])
                 .0,
         )
-    }
-
-    /// Tries the terms of each quorum with this keeper in it. Differing copies do not show who has lied.
-    pub(super) fn unmask(
-        &self,
-        opening: &Opening,
-        batch: &Batch,
-        own: &Terms,
-        received: &BTreeMap<u8, Vec<u8>>,
-    ) -> Option<Vec<Digest>> {
-        let names = |peer| SeedName::between(self.operators, peer, self.me);
-        let whole = received
-            .iter()
-            .filter(|(peer, terms)| terms.len() == names(**peer).count() * opening.term_bytes());
-        let senders = Vec::from_iter(whole);
-
-        let needed = qbft::quorum(self.operators.into()) - 1;
-        (0..1_u16 << senders.len()).filter(|group| group.count_ones() as usize == needed).find_map(|group| {
-            let members = senders.iter().enumerate().filter(|(at, _)| group >> at & 1 == 1);
-            let terms =
-                members.flat_map(|(_, (peer, terms))| names(**peer).zip(terms.chunks(opening.term_bytes())));
-            let lacking = BTreeMap::from_iter(terms);
-            opening.unmask(batch, own.all().chain(lacking.values().copied()))
-        })
     }
 }

@@ -200,8 +200,9 @@ impl<S: Stocks> Signer<S> {
         let Own { leaf, batch, start, release } = own.as_mut().filter(|_| self.voter.may_release(&vote))?;
         let message = message(vote.subject.signing_root);
 
+        let seat = (key.me, key.operators);
         if release.is_none() {
-            let start = key.unmask(&Opening::start(vote.key, *leaf), batch, start, votes)?[0];
+            let start = Opening::start(vote.key, *leaf).unmask_by_any_quorum(seat, batch, start, votes)?[0];
             let randomizer = search(&vote.key, *leaf, &message, start);
             let opening = Opening::codeword(vote.key, *leaf, &message, &randomizer)?;
 
@@ -211,7 +212,7 @@ impl<S: Stocks> Signer<S> {
         }
 
         let Release { randomizer, opening, terms } = release.as_ref()?;
-        let opened = key.unmask(opening, batch, terms, releases)?;
+        let opened = opening.unmask_by_any_quorum(seat, batch, terms, releases)?;
         let signature = Some(opening.signature(batch, &key.upper, randomizer, &opened))
             .filter(|it| vote.key.accepts(&message, it))?;
 

@@ -34,7 +34,12 @@ fn all_derivations_match_the_model() {
     let order = [0, 1, 255].map(|position| shuffle::leaf_at(position, 280_000, &seed).to_be_bytes());
     let session = Session { channel_key: &Secret([3; 32]), requester: 1, responder: 0, topic: b"topic" };
 
-    let computed: [(&str, &[u8]); 13] = [
+    let invitation = joint::Invitation { job: 5, members: vec![3, 0, 1], nonce: Root([2; 32]) };
+    let salt = joint::salt(&parameter, &invitation, &[4; 96]);
+    let trials = (0..32).map(|byte| u8::from(joint::is_trial(&Root([1; 32]), &[byte; 20])));
+    let drawn = (0..4).map(|sender| seeds::Drawn::new(&Secret([sender; 32]), &parameter, [sender, 3], 4));
+
+    let computed: [(&str, &[u8]); 18] = [
         ("terms", &terms.hash().0),
         ("pairing", &pairing.0),
         ("parameter", &parameter.0),
@@ -48,6 +53,11 @@ fn all_derivations_match_the_model() {
         ("query", &session.derive("query", &[b"offer"]).0),
         ("response", &session.response_key(b"offer", b"capsule", &Secret([4; 32])).0),
         ("vote", &signing::sample_vote()),
+        ("drawn", &seeds::Seeds::assemble(drawn).commitment().0),
+        ("link", &joint::link_key(&Secret([3; 32]), &Secret([4; 32]), [2, 1]).0),
+        ("salt", &salt),
+        ("stream", &joint::stream_key(&Secret([3; 32]), &salt).0),
+        ("trials", &Vec::from_iter(trials)),
     ];
     let lines =
         String::from_iter(computed.map(|(name, bytes)| format!("{name} {}\n", const_hex::encode(bytes))));
@@ -63,9 +73,13 @@ fn the_queries_keep_their_encoding() {
         Topic::Deal { key: 1 },
         Topic::Manifest { key: 1 },
         Topic::Batches { key: 1, first: 2, count: 3 },
+        Topic::Seeds { key: 1 },
+        Topic::Making(joint::Request::Status { run: Root::ZERO, from: 2 }),
+        Topic::Making(joint::Request::Batch { job: 2, hash: Root::ZERO }),
+        Topic::Making(joint::Request::Trial { hash: Root::ZERO }),
         audit,
     ];
-    let expected = r#"["greeting","report",{"deal":{"key":1}},{"manifest":{"key":1}},{"batches":{"key":1,"first":2,"count":3}},{"audit":{"key":1,"statement":"ZERO","round":{"release":2}}}]"#;
+    let expected = r#"["greeting","report",{"deal":{"key":1}},{"manifest":{"key":1}},{"batches":{"key":1,"first":2,"count":3}},{"seeds":{"key":1}},{"making":{"status":{"run":"ZERO","from":2}}},{"making":{"batch":{"job":2,"hash":"ZERO"}}},{"making":{"trial":{"hash":"ZERO"}}},{"audit":{"key":1,"statement":"ZERO","round":{"release":2}}}]"#;
     assert_eq!(String::from_utf8(json(&topics)), Ok(expected.replace("ZERO", &Root::ZERO.to_string())));
 
     let query = hostile_node::query_with(&Secret([3; 32]), 1, 0, audit);

@@ -3,9 +3,10 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use threshold_xmss::{BATCH_BYTES, Ceremony, Code, Host, MAX_VALIDATORS, Record};
+use threshold_xmss::{BATCH_BYTES, Ceremony, Code, DRAFT_ENTRY_BYTES, Host, MAX_VALIDATORS, Record};
 
 use super::directory::{BACKED_UP, CeremonyDirectory, STATE, about};
 use super::state_file::{self, FileKey, StateFile};
@@ -13,6 +14,8 @@ use crate::{Passphrase, durable};
 
 /// The stock is synced this often while it grows. A sync of gigabytes would hold up the slashing ledger on the same disk.
 const SYNC_BATCHES: u32 = 64;
+
+const DRAFT: &str = "draft";
 
 pub(super) struct Disk {
     pub(super) directory: CeremonyDirectory,
@@ -81,11 +84,27 @@ fn offset(number: u32) -> u64 {
     u64::from(number) * BATCH_BYTES as u64
 }
 
+fn write_at(path: &Path, bytes: &[u8], offset: u64) -> io::Result<File> {
+    let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(path)?;
+    file.write_all_at(bytes, offset).map(|()| file)
+}
+
+fn delete(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(about(path)(error)),
+        _ => Ok(()),
+    }
+}
+
 impl Host for Disk {
     type Error = io::Error;
 
     fn random(&mut self) -> [u8; 32] {
         state_file::random()
+    }
+
+    fn now_ms(&mut self) -> u64 {
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
     }
 
     fn confirmed_code(&mut self) -> Option<Code> {
@@ -125,8 +144,7 @@ impl Host for Disk {
         self.unsynced = (self.unsynced + 1) % SYNC_BATCHES;
 
         let write = || {
-            let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(&path)?;
-            file.write_all_at(bytes, offset(number))?;
+            let file = write_at(&path, bytes, offset(number))?;
             if self.unsynced == 0 { file.sync_data() } else { Ok(()) }
         };
         write().map_err(about(&path))
@@ -137,15 +155,23 @@ impl Host for Disk {
         durable::sync(&path).and_then(|()| durable::sync_name(&path)).map_err(about(&path))
     }
 
+    fn read_draft(&mut self) -> Vec<u8> {
+        self.directory.read(DRAFT).ok().flatten().map(|bytes| bytes.to_vec()).unwrap_or_default()
+    }
+
+    fn write_draft(&mut self, job: u32, entry: &[u8]) -> io::Result<()> {
+        let path = self.directory.file(DRAFT);
+        write_at(&path, entry, u64::from(job) * DRAFT_ENTRY_BYTES as u64).map(drop).map_err(about(&path))
+    }
+
+    fn delete_draft(&mut self) -> io::Result<()> {
+        delete(&self.directory.file(DRAFT))
+    }
+
     fn delete_stock(&mut self) -> io::Result<()> {
-        for path in (0..MAX_VALIDATORS).flat_map(|key| {
+        let files = |key| {
             [self.stock(key), self.directory.file(&manifest(key)), self.directory.file(&vrf_cache(key))]
-        }) {
-            match fs::remove_file(&path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(about(&path)(error)),
-                _ => {}
-            }
-        }
-        Ok(())
+        };
+        (0..MAX_VALIDATORS).flat_map(files).try_for_each(|path| delete(&path))
     }
 }

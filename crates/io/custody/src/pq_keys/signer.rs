@@ -226,7 +226,12 @@ fn run(
 ) {
     // After a restart within one process, the previous thread may still be writing its note.
     let lock = File::options().create(true).append(true).open(root.join("dates.lock"));
-    let _exclusive = lock.inspect(|file| _ = file.lock());
+    let _exclusive = match lock.and_then(|file| file.lock().map(|()| file)) {
+        Ok(file) => file,
+        Err(error) => {
+            return tracing::error!(topic = "signer", %error, "Cannot lock pq-keys/dates.lock, so post-quantum keys do not sign");
+        }
+    };
 
     let started = Instant::now();
     let now =

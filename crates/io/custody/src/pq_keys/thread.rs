@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 use eth::{Root, Spec};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use threshold_xmss::{Ceremony, Outcome, Pace, Progress};
+use threshold_xmss::{Ceremony, Network, Outcome, Pace, Progress};
 use tokio::sync::oneshot;
 
 use super::directory::{CeremonyDirectory, OwnKey};
 use super::disk::Disk;
+use super::outbox::Outbox;
 use super::signer::{SignCall, SignReply, SignerHandle};
 use crate::{Custody, EpochClock, Passphrase};
 
@@ -28,6 +29,7 @@ const SCAN_INTERVAL: Duration = Duration::from_hours(24);
 
 /// How often an unfinished ceremony looks for the operator's confirmation.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const MAKING_INTERVAL: Duration = Duration::from_millis(250);
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// What the network process can ask. No reply contains a secret.
@@ -42,6 +44,12 @@ pub enum Call {
     Respond(u8, #[serde(with = "const_hex::serde")] Vec<u8>),
     /// Takes a peer's response, and returns whether it was news.
     Receive(Root, u8, #[serde(with = "const_hex::serde")] Vec<u8>),
+    /// Names the peers to which the network process can send a [`Reply::Message`].
+    Reachable(BTreeSet<u8>),
+    /// Waits for the next [`Reply::Message`] to this peer.
+    Collect(u8),
+    /// Takes such a message from a peer. Its bytes travel as an attachment.
+    Deliver(u8, #[serde(skip)] Vec<u8>),
 }
 
 /// The result of a [`Call`].
@@ -52,6 +60,8 @@ pub enum Reply {
     Overview(Overview),
     Bytes(#[serde(with = "const_hex::serde")] Vec<u8>),
     News,
+    /// Its bytes travel as an attachment.
+    Message(#[serde(skip)] Vec<u8>),
 }
 
 /// The state of all ceremonies.
@@ -98,6 +108,7 @@ pub struct PqKeeper {
     signer: SignerHandle,
     calls: SyncSender<(Call, oneshot::Sender<Reply>)>,
     shared: Arc<Mutex<Shared>>,
+    outbox: Arc<Outbox>,
 }
 
 #[derive(Default)]
@@ -114,7 +125,9 @@ impl PqKeeper {
         let shared = Arc::new(Mutex::new(Shared { overview, wanted: None }));
 
         let signer = SignerHandle::start(&config.root, config.operators, config.clock);
+        let outbox = Arc::new(Outbox::default());
         let worker = Worker {
+            outbox: Arc::clone(&outbox),
             signer: signer.clone(),
             config,
             shared: Arc::clone(&shared),
@@ -126,7 +139,7 @@ impl PqKeeper {
             .name("pq-keys".to_owned())
             .spawn(move || worker.run(&receiver))
             .expect("the system has threads");
-        PqKeeper { signer, calls, shared }
+        PqKeeper { signer, calls, shared, outbox }
     }
 
     /// A block or an attestation is signed only if the ledger of `custody` has recorded it.
@@ -153,18 +166,25 @@ impl PqKeeper {
             overview = Some(shared.overview.clone());
         }
 
-        // An overview only wakes the thread.
-        let _ = self.calls.try_send((call, sender));
+        let collected =
+            if let Call::Collect(peer) = call { Some((peer, Arc::clone(&self.outbox))) } else { None };
+        if collected.is_none() {
+            // An overview only wakes the thread.
+            let _ = self.calls.try_send((call, sender));
+        }
+
         async move {
-            match overview {
-                Some(overview) => Reply::Overview(overview),
-                None => reply.await.unwrap_or(Reply::Nothing),
+            match (overview, collected) {
+                (Some(overview), _) => Reply::Overview(overview),
+                (_, Some((peer, outbox))) => outbox.next(peer).await.map_or(Reply::Nothing, Reply::Message),
+                _ => reply.await.unwrap_or(Reply::Nothing),
             }
         }
     }
 }
 
 struct Worker {
+    outbox: Arc<Outbox>,
     signer: SignerHandle,
     config: PqKeeperConfig,
     shared: Arc<Mutex<Shared>>,
@@ -208,6 +228,7 @@ impl Worker {
             let pause = match pace {
                 Some(Pace::Now) => Duration::ZERO,
                 Some(Pace::Slow) => SCAN_PAUSE,
+                _ if self.running.values().any(|it| it.ceremony.is_making()) => MAKING_INTERVAL,
                 _ if self.running.values().any(is_unfinished) || !self.errors.is_empty() => POLL_INTERVAL,
                 _ => SCAN_INTERVAL,
             };
@@ -229,7 +250,16 @@ impl Worker {
 
     fn handle(&mut self, call: Call) -> Option<Reply> {
         match call {
-            Call::Overview(_) => None,
+            Call::Overview(_) | Call::Collect(_) => None,
+            Call::Reachable(reachable) => {
+                let network = Network { reachable, backlog_ms: self.outbox.backlog_ms() };
+                self.running.values_mut().for_each(|running| running.ceremony.set_network(&network));
+                None
+            }
+            Call::Deliver(peer, message) => {
+                self.with(Root(*message.first_chunk()?), |ceremony| ceremony.deliver(peer, &message));
+                None
+            }
             Call::Query(id, peer) => self.with(id, |ceremony| Ok(ceremony.query(peer)))?.map(Reply::Bytes),
             Call::Respond(peer, query) => self.with(threshold_xmss::ceremony_of(&query)?, |ceremony| {
                 Ok(Reply::Bytes(ceremony.respond(peer, &query)))
@@ -242,7 +272,20 @@ impl Worker {
 
     /// After an error, the ceremony's memory may be ahead of its disk. So it is dropped, and loaded again later.
     fn with<T>(&mut self, id: Root, act: impl FnOnce(&mut Ceremony<Disk>) -> io::Result<T>) -> Option<T> {
-        act(&mut self.running.get_mut(&id)?.ceremony).map_err(|error| self.note_error(id, &error)).ok()
+        let ceremony = &mut self.running.get_mut(&id)?.ceremony;
+        match act(ceremony) {
+            Ok(result) => {
+                ceremony
+                    .take_messages()
+                    .into_iter()
+                    .for_each(|(peer, message)| self.outbox.push(peer, message));
+                Some(result)
+            }
+            Err(error) => {
+                self.note_error(id, &error);
+                None
+            }
+        }
     }
 
     fn note_error(&mut self, id: Root, error: &io::Error) {

@@ -2,6 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use custody::pq_keys::CeremonyDirectory;
 use reconfiguration::{Content, Entry, Id};
 use serde::Serialize;
 use store::clock::unix_now;
@@ -20,6 +21,9 @@ pub(super) struct Listed {
     number: Option<String>,
     /// `None` once the node has deleted the suggestion.
     content: Option<Content>,
+    /// The progress of the post-quantum keys that the change makes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pq_keys: Option<threshold_xmss::Progress>,
 }
 
 impl Listed {
@@ -30,6 +34,11 @@ impl Listed {
             waits_for_me: pending_changes.pool().waits_for_me(entry, now),
             number,
             content: Some(entry.content().clone()),
+            pq_keys: CeremonyDirectory::of(
+                &pending_changes.node.data().path(store::names::PQ_KEYS),
+                entry.id.0,
+            )
+            .progress(),
         }
     }
 
@@ -47,7 +56,7 @@ impl Listed {
     }
 
     pub(super) fn past(record: ChangeRecord) -> Listed {
-        Listed { record, waits_for_me: false, number: None, content: None }
+        Listed { record, waits_for_me: false, number: None, content: None, pq_keys: None }
     }
 }
 

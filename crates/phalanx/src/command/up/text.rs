@@ -32,7 +32,7 @@ pub(super) const UNCOMPARED: &str = "WARNING: confirming with the configuration 
 /// The warning about the planned retirement of BLS signatures, shown before the operator confirms a cluster's configuration. It is
 /// informational, and is not part of the configuration that the operators agree on.
 pub(super) const END_OF_BLS: &str = "Ethereum plans to retire BLS signatures at the Izar fork, in late January or early February 2027.\nA validator is exited \
-    then, unless its withdrawal address has registered a post-quantum key for it.\nMake those keys with `phalanx suggest pq-keys --dealer`.";
+    then, unless its withdrawal address has registered a post-quantum key for it.\nMake those keys with `phalanx suggest pq-keys`.";
 
 /// Formats the invitations for the creator to send out. The instructions come last, so that they do not scroll off the screen.
 pub(super) fn invitations(
@@ -242,7 +242,7 @@ Withdrawal addresses:
 
 Ethereum plans to retire BLS signatures at the Izar fork, in late January or early February 2027.
 A validator is exited then, unless its withdrawal address has registered a post-quantum key for it.
-Make those keys with `phalanx suggest pq-keys --dealer`.
+Make those keys with `phalanx suggest pq-keys`.
 
 This verification code covers the configuration above";
         let screen = agreement(&definition, &["anna\n): you".to_owned()], "12345", 1);

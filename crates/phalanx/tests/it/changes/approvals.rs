@@ -112,7 +112,7 @@ fn kinds() -> Vec<Kind> {
         ),
         ceremony(
             Content::PqKeys(Plan {
-                dealer: 3,
+                dealer: Some(3),
                 validators: vec![OUTSIDER.0],
                 joining: [(OUTSIDER.0, crate::program::ADDRESS.parse().expect("an address"))].into(),
                 first_epoch: ((unix_now() - hoodi().genesis.genesis_time) / 384) as u32,

@@ -15,6 +15,9 @@ use crate::Error;
 
 const REAL_SLOT_MS: u64 = 12_000;
 
+/// What the operators get for making and registering post-quantum keys. Most of it is waiting, so a fast machine needs it too.
+const MAKING_KEYS_MS: u64 = 96_000;
+
 /// The configuration of a devnet run: the cluster's size, the chain, and the faults and events to inject.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -140,13 +143,19 @@ impl Options {
     /// If the run simulates network or beacon node conditions, returns mainnet's 12 seconds. Simulated delays do not shrink with the slot,
     /// so only full-length slots show whether blocks would be on time.
     pub fn good_slot_ms(&self) -> u64 {
-        match self.most_dead() {
+        let usual_ms = match self.most_dead() {
             // Lines do not get faster with shorter slots, so only real slots show whether blocks are in time.
             _ if self.distance.is_given() => REAL_SLOT_MS,
             0 if self.reaches_gloas() => 3000,
             0 => 2000,
             _ => self.shortest_slot_ms() + 600,
-        }
+        };
+
+        // The registrations need two epochs to become final.
+        let slots_per_epoch = self.slots_per_epoch.unwrap_or(self.preset.slots_per_epoch());
+        let slots = self.izar().map(|izar| izar.0.saturating_sub(2).saturating_mul(slots_per_epoch).max(1));
+        usual_ms
+            .max(slots.map_or(0, |slots| (MAKING_KEYS_MS / slots).next_multiple_of(100).min(REAL_SLOT_MS)))
     }
 
     /// Returns the maximum number of nodes that are down at the same time. A node that is restarted with a different client, such as

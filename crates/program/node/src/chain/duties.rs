@@ -31,12 +31,26 @@ pub(super) struct Schedule {
     /// The kinds of duty for which the latest response was empty.
     kinds_without_duties: Mutex<BTreeSet<DutyKind>>,
     proposals: Mutex<BTreeSet<Slot>>,
+    attestations: Mutex<BTreeSet<Slot>>,
 }
 
 impl ChainClient {
     /// Returns the slots from the current one on in which the cluster proposes.
     pub(crate) fn proposals(&self) -> BTreeSet<Slot> {
         self.state.schedule.proposals.lock().clone()
+    }
+
+    /// Whether the cluster proposes or attests in the present or a later slot.
+    pub(crate) fn has_urgent_duty(&self, slot: Slot) -> bool {
+        let Schedule { proposals, attestations, .. } = &self.state.schedule;
+        [proposals, attestations].iter().any(|slots| slots.lock().contains(&slot))
+    }
+
+    fn note_attestations(&self, slots: impl Iterator<Item = Slot>) {
+        let now = self.current_slot();
+        let mut attestations = self.state.schedule.attestations.lock();
+        attestations.extend(slots);
+        attestations.retain(|slot| *slot >= now);
     }
 
     pub(crate) fn note_proposals(&self, slots: impl Iterator<Item = Slot>) {
@@ -236,6 +250,7 @@ impl ChainClient {
             self.subscribe_proposers(&duties.proposers);
         }
         if is_new(DutyKind::Attester) {
+            self.note_attestations(duties.attesters.iter().map(|duty| duty.slot));
             self.subscribe_attesters(duties.epoch, &duties.attesters);
             self.note_committee_positions(duties);
             self.count_attesters(duties);

@@ -282,7 +282,6 @@ fn part_of(what: &Publication, indices: &[usize]) -> Option<Publication> {
     }
 }
 
-/// Returns the items at `indices`. The indices come from a beacon node, so any that are out of range are skipped.
 fn is_block_or_payload(what: &Publication) -> bool {
     matches!(
         what,
@@ -292,6 +291,7 @@ fn is_block_or_payload(what: &Publication) -> bool {
     )
 }
 
+/// Returns the items at `indices`. The indices come from a beacon node, so any that are out of range are skipped.
 fn at_indices<T: Clone>(items: &[T], indices: &[usize]) -> Vec<T> {
     indices.iter().filter_map(|index| items.get(*index)).cloned().collect()
 }

@@ -1,5 +1,6 @@
 //! The node's part in post-quantum keys. The keeper does the work, and this side sees no secret.
 
+mod leaves;
 mod registrations;
 mod transport;
 
@@ -7,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use custody::pq_keys::{Call, Overview, Reply};
+use custody::pq_keys::{Call, Overview, Reply, Summary};
 use diagnosis::pq_keys::PqCeremony;
 use eth::Root;
 use reconfiguration::{Content, Id, State, SuggestionPool};
@@ -74,7 +75,7 @@ pub(super) async fn run(context: Arc<Context>, keys: Arc<PqKeys>) {
     };
     let carrying = async {
         let _ = overview.wait_for(has_any).await;
-        transport::run(&context, &overview).await;
+        tokio::join!(transport::run(&context, &overview), leaves::run(&context, overview.clone()));
     };
     tokio::join!(follow_keeper(&context, &keys), watching, carrying);
 }
@@ -115,6 +116,11 @@ fn pause_after(overview: &Overview) -> Duration {
 
 fn log_stages(before: &Overview, now: &Overview) {
     for (id, summary) in &now.ceremonies {
+        let failed = |it: &Summary| it.progress.making.as_ref().map_or(0, |making| making.failed_trials);
+        if failed(summary) > before.ceremonies.get(id).map_or(0, failed) {
+            tracing::warn!(topic = "change", id = %Id(*id), help = "run `phalanx pq-keys`", "A trial of post-quantum keys has failed");
+        }
+
         let previous = before.ceremonies.get(id).map(|it| it.progress.stage);
         let (stage, id) = (summary.progress.stage, Id(*id));
 

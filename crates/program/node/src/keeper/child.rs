@@ -99,7 +99,7 @@ pub(crate) async fn run(
     requests.set_nonblocking(true)?;
     let mut requests = tokio::net::UnixStream::from_std(requests)?;
     // A failed write means that the child has already ended. The child's log then shows the cause.
-    let _ = requests.write_all(&link::encode(&program.greeting)).await;
+    let _ = requests.write_all(&link::encode(&program.greeting, &[])).await;
     // Serve the requests in a spawned task, which is faster. Tokio's worker threads then handle a request without waking this thread.
     let mut serving = tokio::spawn(async move { keeper.serve(requests).await });
     let reason_if_service_fails = async {

@@ -2,13 +2,14 @@
 //! run in one process, and otherwise a socket.
 //!
 //! A message on the socket is a 4-byte length followed by JSON. The JSON holds a request number, and either the request or its response.
+//! Bytes after the JSON are an *attachment*, which saves encoding the hundreds of gigabytes of a key ceremony.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use custody::CustodyHandle;
+use custody::{CustodyHandle, pq_keys};
 use eth::Spec;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -58,7 +59,7 @@ impl Link {
         let numbers = AtomicU64::new(0);
         tokio::spawn(async move {
             let mut reader = BufReader::new(reader);
-            while let Ok((number, reply)) = read::<(u64, Reply)>(&mut reader).await {
+            while let Ok((number, reply)) = read::<Reply>(&mut reader).await {
                 let reply_sender =
                     waiting_for_reader.lock().as_mut().and_then(|waiting| waiting.remove(&number));
                 if let Some(reply_sender) = reply_sender {
@@ -75,7 +76,7 @@ impl Link {
                 let (reply_sender, reply) = oneshot::channel();
                 let queue_slot = sender.reserve().await.ok()?;
                 waiting.lock().as_mut()?.insert(number, reply_sender);
-                queue_slot.send(encode(&(number, request)));
+                queue_slot.send(encode_numbered(number, request));
                 reply.await.ok()
             };
             send.map(|reply| reply.unwrap_or_else(|| Err(Failure::new("the key process has exited")))).boxed()
@@ -90,7 +91,7 @@ impl Link {
         let sender = start_writing(writer);
         let mut tasks = JoinSet::new();
         loop {
-            let (number, request) = match read::<(u64, Request)>(&mut reader).await {
+            let (number, request) = match read::<Request>(&mut reader).await {
                 Ok(message) => message,
                 Err(error) => return error,
             };
@@ -102,7 +103,7 @@ impl Link {
             let reply = self.request(request);
             let sender = sender.clone();
             tasks.spawn(async move {
-                let message = encode(&(number, reply.await));
+                let message = encode_numbered(number, reply.await);
                 let _ = sender.send(message).await;
             });
         }
@@ -145,16 +146,39 @@ fn start_writing(writer: impl AsyncWrite + Send + 'static) -> mpsc::Sender<Vec<u
     sender
 }
 
-/// Encodes a message as JSON, preceded by its length in four bytes.
-pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
+/// A message whose JSON may leave out one field.
+trait Attached {
+    fn attachment(&mut self) -> Option<&mut Vec<u8>>;
+}
+
+impl Attached for Request {
+    fn attachment(&mut self) -> Option<&mut Vec<u8>> {
+        if let Request::PqKeys(pq_keys::Call::Deliver(_, bytes)) = self { Some(bytes) } else { None }
+    }
+}
+
+impl Attached for Reply {
+    fn attachment(&mut self) -> Option<&mut Vec<u8>> {
+        if let Ok(Response::PqKeys(pq_keys::Reply::Message(bytes))) = self { Some(bytes) } else { None }
+    }
+}
+
+fn encode_numbered(number: u64, mut message: impl Attached + Serialize) -> Vec<u8> {
+    let attachment = message.attachment().map(std::mem::take).unwrap_or_default();
+    encode(&(number, message), &attachment)
+}
+
+/// Encodes a message as JSON, preceded by the whole length in four bytes.
+pub(super) fn encode(message: &impl Serialize, attachment: &[u8]) -> Vec<u8> {
     let mut bytes = vec![0; 4];
     serde_json::to_writer(&mut bytes, message).expect("these messages always make JSON");
+    bytes.extend_from_slice(attachment);
     let length = u32::try_from(bytes.len() - 4).unwrap_or(u32::MAX);
     bytes[..4].copy_from_slice(&length.to_be_bytes());
     bytes
 }
 
-async fn read<T: DeserializeOwned>(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
+async fn read<T: Attached + DeserializeOwned>(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<(u64, T)> {
     let length = reader.read_u32().await?;
     if length > MAX_BYTES {
         return Err(io::Error::new(
@@ -162,7 +186,17 @@ async fn read<T: DeserializeOwned>(reader: &mut (impl AsyncRead + Unpin)) -> io:
             format!("message of {length} bytes exceeds the limit of {MAX_BYTES}"),
         ));
     }
-    let mut json = vec![0; length as usize];
-    reader.read_exact(&mut json).await?;
-    serde_json::from_slice(&json).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    let mut bytes = vec![0; length as usize];
+    reader.read_exact(&mut bytes).await?;
+
+    let mut json = serde_json::Deserializer::from_slice(&bytes).into_iter::<(u64, T)>();
+    let (number, mut message) = json
+        .next()
+        .and_then(Result::ok)
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "invalid message"))?;
+
+    if let Some(attachment) = message.attachment() {
+        *attachment = bytes[json.byte_offset()..].to_vec();
+    }
+    Ok((number, message))
 }

@@ -47,6 +47,7 @@ pub(crate) fn at(place: &Path) -> Config {
         builder_min_bid: 0,
         graffiti: None,
         record_minutes: 0,
+        pq_upload_mbit: 10,
         optional_requests: crate::OptionalRequests::Recent,
         nickname: String::new(),
         fleet_cluster: None,

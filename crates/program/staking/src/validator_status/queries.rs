@@ -156,6 +156,28 @@ impl Request {
         if !facts.has_fresh_head(client).await {
             return Ok(Err(format!("{}: {}", client.endpoints().concat(), facts.problems.concat())));
         }
+        // Only an operator has the keys by which the cluster's validators are known from Izar on. The owner names them by index.
+        let is_owner = !chain.has_bls() && store::pq_keys::keys(data).is_empty();
+        let has_sources = matches!(self.action, Action::Consolidate(_));
+        let is_wanted = |validator: &beacon::api::Validator| {
+            let in_lock = |credentials| {
+                (0..lock.validators.len()).any(|position| lock.is_withdrawal(position, &credentials))
+            };
+            has_sources || validator.details.withdrawal_credentials.is_some_and(in_lock)
+        };
+
+        if has_sources || is_owner && matches!(self.action, Action::Withdraw(_) | Action::Exit) {
+            let id = |name: &Named| match name {
+                Named::Key(key) => key.0.to_string(),
+                Named::Index(index) => index.to_string(),
+            };
+            for named in client.validators_by_id(self.validators.iter().map(id).collect()).await? {
+                if is_wanted(&named) && facts.validators.values().all(|known| known.index != named.index) {
+                    facts.validators.insert(GroupKey(named.pubkey), named);
+                }
+            }
+        }
+
         match self.action {
             Action::Compound => {
                 facts.read_pace(client).await;
@@ -167,15 +189,6 @@ impl Request {
             }
             Action::Withdraw(_) | Action::Exit => facts.read_for_exits(client).await,
             Action::Consolidate(_) => {
-                let id = |name: &Named| match name {
-                    Named::Key(key) => key.0.to_string(),
-                    Named::Index(index) => index.to_string(),
-                };
-                for source in client.validators_by_id(self.validators.iter().map(id).collect()).await? {
-                    if facts.validators.values().all(|known| known.index != source.index) {
-                        facts.validators.insert(GroupKey(source.pubkey), source);
-                    }
-                }
                 facts.read_pace(client).await;
                 facts.read_withdrawals(client).await;
                 facts.read_consolidations(client).await;

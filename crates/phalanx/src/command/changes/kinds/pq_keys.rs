@@ -1,4 +1,4 @@
-//! Post-quantum keys for the Izar fork, from a dealer.
+//! Post-quantum keys for the Izar fork.
 
 use std::ops::RangeInclusive;
 
@@ -8,7 +8,7 @@ use cluster::{GroupKey, shown_address};
 use error_help::Explanation;
 use eth::{Root, Spec};
 use reconfiguration::Content;
-use setup::suggestion::pq_keys::{YEAR_S, epoch_ms, lifetime_s, lines, warnings};
+use setup::suggestion::pq_keys::{YEAR_S, epoch_ms, lifetime_s, lines, too_slow, warnings};
 use staking::chain_view::{Validator, ValidatorStatus};
 use staking::validator_status::Named;
 use store::clock::unix_now;
@@ -72,7 +72,7 @@ pub(in crate::command) fn draft(node: &OpenedNode<'_>, flags: &PqPlanFlags) -> a
         joining(node, &validators)?.iter().map(|(validator, address)| (validator.pubkey, *address)).collect();
 
     let plan = Plan {
-        dealer: node.me().0,
+        dealer: flags.dealer.then(|| node.me().0),
         validators,
         joining,
         size,
@@ -108,6 +108,11 @@ pub(super) fn review(node: &OpenedNode<'_>, plan: &Plan) -> anyhow::Result<Revie
         spec.has_bls(eth::Slot(slot_at(spec, unix_now()))),
         "no key can be registered since the Izar fork"
     );
+    ensure!(
+        plan.size != Size::TestNetwork || !is_public(node),
+        Explanation::new("keys of the size test-network would be used up within days")
+            .help("Choose another --size")
+    );
     require_space(node, plan)?;
 
     let mut review = Review {
@@ -119,8 +124,14 @@ pub(super) fn review(node: &OpenedNode<'_>, plan: &Plan) -> anyhow::Result<Revie
     add_validators(node, plan, &mut review)?;
 
     review.notes.push(NEXT_STEPS.to_owned());
-    review.word =
-        Some(if lifetime_s(plan, Size::Core, Some(spec)) < 2 * YEAR_S { "small" } else { "dealer" });
+    let is_small = lifetime_s(plan, Size::Core, Some(spec)) < 2 * YEAR_S;
+    review.word = is_small.then_some("small").or(plan.dealer.map(|_| "dealer"));
+
+    let until_izar =
+        spec.fork_epoch(eth::Fork::Izar).map(|epoch| spec.unix_time_of(epoch).saturating_sub(unix_now()));
+    let deadline = until_izar.filter(|seconds| *seconds < MAX_AGE_S).map(|seconds| (seconds, "Izar begins"));
+    let (seconds, what) = deadline.unwrap_or((30 * 86_400, "a suggestion expires at the latest"));
+    review.warnings.extend(too_slow(plan, seconds, what, Some(spec)));
 
     let chain_id = node.changes.runtime.block_on(chain.chain_id(lock)).map_err(anyhow::Error::msg)?;
     review.pq_terms =

@@ -102,6 +102,14 @@ pub(super) fn review(node: &OpenedNode<'_>, content: &Content) -> anyhow::Result
             count(not_on_chain, "validator")
         ));
     }
+    let with_key = store::pq_keys::validators(&node.data())?;
+    let losing = removed.iter().filter(|key| with_key.contains(key)).count();
+    if losing > 0 {
+        warnings.push(format!(
+            "the post-quantum keys of {} cannot be exported. Whoever runs them next must register new ones before Izar",
+            count(losing, "validator")
+        ));
+    }
     let word = (!warnings.is_empty()).then_some("remove");
 
     let record = exit::record::read(&node.settings.node);
