@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # The steps of .ci/release-check. Each has a function, and an entry in `inputs` with the paths that its result depends on.
 
-steps=(worlds determinism paired lives sweeps model proof known-bugs devnets habits lapses specification lodestar routers crash-sweep
+steps=(worlds determinism paired lives sweeps model proof known-bugs devnets habits lapses specification lodestar izar routers crash-sweep
   packages reproducible arm64 service fleet docker kubernetes stacks image installs upgrade manual mutants)
 groups[simulation]='worlds determinism paired lives'
 groups[engines]='service fleet docker kubernetes stacks image'
@@ -27,6 +27,7 @@ declare -A inputs=(
   [lapses]=$program
   [specification]="$program testing/tools e2e/clients .ci/specification .ci/requirements.txt"
   [lodestar]="$program testing/tools e2e/clients e2e/lib .ci/specification .ci/requirements.txt"
+  [izar]="$program e2e/network e2e/lib"
   [routers]="$program e2e/network"
   [crash-sweep]="$program_and_tests testing/tools"
   [packages]="$package e2e/packages .github/workflows"
@@ -198,6 +199,12 @@ step_lodestar() {
   for script in own-keys.sh lodestar.sh; do
     LODESTAR=$lodestar BUILT=$PWD/target/debug FORK=gloas@2,heze@4 EPOCHS=7 SLOT=12 .ci/in-wall-time bash e2e/clients/$script
   done
+}
+
+step_izar() {
+  build
+  devnet --fork izar@6 --signer mixed
+  PHALANX=target/debug/phalanx .ci/in-wall-time bash e2e/network/joint-keys.sh
 }
 
 step_routers() {

@@ -188,7 +188,7 @@ fn making_text(stock: String, making: &MakingProgress, absent: &[u8]) -> String 
     }));
     parts.extend(slowest.map(|operator| format!("operator {operator} is the slowest")));
     if !absent.is_empty() {
-        parts.push(format!("no direct connection to the keys of {}", operators(absent)));
+        parts.push(format!("without {} (offline, relayed or too slow)", operators(absent)));
     }
     if *failed_trials > 0 {
         parts.push(format!("{} FAILED, suspecting {}", count(*failed_trials, "trial"), operators(suspects)));
@@ -254,8 +254,8 @@ mod tests {
         assert_eq!(serde_json::json!(ceremony), json);
         assert_eq!(
             ceremony.text(),
-            "making keys, 25% of 4 MB, 900 signatures an hour, about 30 min left, operator 1 is the slowest, no direct connection to \
-             the keys of operator 3, 2 trials FAILED, suspecting operators 0 and 2"
+            "making keys, 25% of 4 MB, 900 signatures an hour, about 30 minutes left, operator 1 is the slowest, without operator 3 \
+             (offline, relayed or too slow), 2 trials FAILED, suspecting operators 0 and 2"
         );
     }
 

@@ -128,7 +128,9 @@ def joint_vectors(parameter: bytes) -> Iterator[tuple[str, bytes]]:
     """Among four operators. Operator n's source is 32 times the byte n."""
     names = [name for name in range(16) if name.bit_count() == 2]
     drawers = [next(operator for operator in range(4) if not name >> operator & 1) for name in names]
-    seeds = [derive(bytes([at] * 32), "draw", parameter, name.to_bytes(2)) for name, at in zip(names, drawers, strict=True)]
+    seeds = [
+        derive(bytes([at] * 32), "draw", parameter, name.to_bytes(2)) for name, at in zip(names, drawers, strict=True)
+    ]
     seeds.append(derive(bytes(32), "draw vrf", parameter))
     yield "drawn", digest("seeds", *(digest("seed", seed) for seed in seeds))
 

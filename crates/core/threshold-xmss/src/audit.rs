@@ -30,11 +30,12 @@ pub(crate) fn audited(size: Size) -> usize {
     }
 }
 
-/// The signatures whose terms travel together. A response then has at most 0.8 MB.
+/// The signatures whose terms travel together. A response then has about 0.2 MB up to seven operators, and 0.5 MB with ten.
 fn group_size(operators: u8) -> usize {
     match operators {
         _ if cfg!(test) => 1,
-        ..=7 => 64,
+        ..=5 => 64,
+        6 | 7 => 16,
         _ => 8,
     }
 }
@@ -147,8 +148,7 @@ impl Audit {
             Round::Coin => Some(vec![start(COIN_LEAF)]),
             Round::Votes => (0..self.audited).map(|position| self.leaf_at(position).map(start)).collect(),
             Round::Release(group) => {
-                let size = self.group;
-                (0..size).map(|at| at_codeword(usize::from(group) * size + at)).collect()
+                (0..self.group).map(|at| at_codeword(usize::from(group) * self.group + at)).collect()
             }
         }
     }

@@ -11,6 +11,7 @@ mod attempt;
 mod attempts;
 mod candidates;
 mod keccak;
+mod kept;
 mod link;
 mod making;
 mod members;
@@ -27,8 +28,9 @@ pub(crate) use self::{
     multiplier::stream_key,
     trial::is_trial,
 };
+pub(crate) use kept::Kept;
 pub use link::MAX_LINK_BYTES;
-pub(crate) use making::{Kept, Making};
+pub(crate) use making::Making;
 pub use making::{MakingProgress, Network};
 pub(crate) use members::Members;
 pub(crate) use status::{Answer, Request};

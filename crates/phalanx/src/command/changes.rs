@@ -73,7 +73,9 @@ pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<ExitCode> {
         Suggest::RemoveValidators { validators, common, .. } => {
             propose(common, |node| removal::draft(node, validators))
         }
-        Suggest::PqKeys { keys, common } => propose(common, |node| pq_keys::draft(node, keys)),
+        Suggest::PqKeys { keys, common } => {
+            propose(common, |node| pq_keys::draft(node, keys, common.valid_for))
+        }
         Suggest::NewShares(common) => propose(common, |_| Ok(resharing::draft())),
         Suggest::RemoveOperator { leaving, helping, common } => {
             propose(common, |node| resharing::draft_without(node, leaving, helping, common.yes))

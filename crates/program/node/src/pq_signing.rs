@@ -206,10 +206,18 @@ async fn prefer(
     proposals: watch::Receiver<BTreeMap<Epoch, EpochDuties>>,
     engine: &mpsc::Sender<Input>,
 ) {
+    // After a restart, the peers have signed those up to the next epoch. Alone, this node would use up the leaves at which they sign next.
+    let spec = &chain.config.spec;
+    let before_start = chain.current_slot().0.checked_sub(1).map(Slot).filter(|slot| !spec.has_bls(*slot));
+    let first_epoch = before_start.map_or(Epoch(0), |slot| Epoch(spec.epoch_of(slot).0 + 2));
+
     loop {
         let now = chain.quiet_moment().await;
         let wanted = Vec::from_iter(
-            proposals.borrow().values().flat_map(|duties| chain.wanted_preferences(duties, now)),
+            proposals
+                .borrow()
+                .range(first_epoch..)
+                .flat_map(|(_, duties)| chain.wanted_preferences(duties, now)),
         );
 
         for preferences in wanted {

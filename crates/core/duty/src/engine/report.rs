@@ -32,7 +32,12 @@ impl Engine {
             let cause = match cause.reason {
                 Reason::ValidatorClientSilent | Reason::RandaoIncomplete if !self.has_bls(duty) => {
                     let refusal = state.keepers.get(&assignment.key).and_then(|signing| signing.refusal);
-                    refusal.unwrap_or(Reason::PqKeyUnavailable).into()
+
+                    // An envelope is requested only once its block is signed.
+                    let block = self.signing(Duty::new(duty.slot, DutyKind::Proposer), &assignment.key);
+                    let of_block =
+                        block.filter(|_| duty.kind == DutyKind::Payload).and_then(|signing| signing.refusal);
+                    refusal.or(of_block).unwrap_or(Reason::PqKeyUnavailable).into()
                 }
                 _ => cause,
             };

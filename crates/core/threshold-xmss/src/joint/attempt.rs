@@ -197,6 +197,15 @@ impl Attempt {
         self.awaited > Step::HELLO
     }
 
+    /// The operators whose messages for the present step have not come.
+    pub(super) fn silent(&self) -> impl Iterator<Item = u8> {
+        let silent = self
+            .senders(self.awaited)
+            .into_iter()
+            .filter(|sender| !self.inbox.contains_key(&(self.awaited, *sender)));
+        silent.map(|sender| self.invitation.members[sender])
+    }
+
     fn others(&self) -> Vec<usize> {
         (0..self.invitation.members.len()).filter(|other| *other != self.position).collect()
     }

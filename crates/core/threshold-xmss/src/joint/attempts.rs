@@ -14,13 +14,19 @@ pub(super) const PER_KING: usize = 2;
 const ADMITTED_PER_KING: usize = 2 * PER_KING;
 
 /// An attempt ends if no message comes for this long. Its late messages are ignored for as long again.
-const SILENCE_MS: u64 = 60_000;
+const SILENCE_MS: u64 = 75_000;
+
+/// The king ends it earlier, because only the king sees who is silent. It then avoids those operators for a while.
+const KINGS_SILENCE_MS: u64 = 60_000;
+const AVOIDED_MS: u64 = 600_000;
 
 #[derive(Default)]
 pub(crate) struct Attempts {
     /// Each with the time of its latest message.
     running: BTreeMap<Root, (Attempt, u64)>,
     ended: BTreeMap<Root, u64>,
+    /// Each with the time when it was silent.
+    pub(super) avoided: BTreeMap<u8, u64>,
     /// With each receiver.
     pub(crate) outbox: Vec<(u8, Message)>,
 }
@@ -83,9 +89,19 @@ impl Attempts {
         self.give_up(now_ms, |invitation, _| invitation.members.contains(&peer));
     }
 
-    pub(super) fn expire(&mut self, now_ms: u64) {
+    pub(super) fn expire(&mut self, me: u8, now_ms: u64) {
         self.ended.retain(|_, ended_ms| now_ms < *ended_ms + SILENCE_MS);
-        self.give_up(now_ms, |_, heard_ms| now_ms >= heard_ms + SILENCE_MS);
+        self.avoided.retain(|_, since_ms| now_ms < *since_ms + AVOIDED_MS);
+
+        let is_over = |invitation: &Invitation, heard_ms| {
+            now_ms >= heard_ms + if invitation.members[0] == me { KINGS_SILENCE_MS } else { SILENCE_MS }
+        };
+        for (attempt, heard_ms) in self.running.values() {
+            if attempt.invitation.members[0] == me && is_over(&attempt.invitation, *heard_ms) {
+                self.avoided.extend(attempt.silent().map(|operator| (operator, now_ms)));
+            }
+        }
+        self.give_up(now_ms, is_over);
     }
 
     fn give_up(&mut self, now_ms: u64, is_over: impl Fn(&Invitation, u64) -> bool) {

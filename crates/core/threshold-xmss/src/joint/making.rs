@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::attempt::{Attempt, Invitation, Message};
 use super::attempts::{Attempts, PER_KING};
 use super::candidates::Candidates;
+use super::kept::Kept;
 use super::link::Link;
 use super::members::{Accusations, Members};
 use super::speed::Speed;
@@ -52,14 +53,6 @@ pub struct MakingProgress {
     pub failed_trials: usize,
     /// The operators that are implicated in the most failed trials.
     pub suspects: Vec<u8>,
-}
-
-/// What a keeper stores in its record while it makes batches.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Kept {
-    accusations: Accusations,
-    /// Each complete set of manifests that it has had, by their hashes. A peer may store any of them for good.
-    drafts: BTreeSet<Vec<Root>>,
 }
 
 struct Peer {
@@ -171,7 +164,7 @@ impl Making {
             self.ticked_ms = self.now_ms;
             self.examine_trials();
             self.update_draft(host)?;
-            self.attempts.expire(self.now_ms);
+            self.attempts.expire(self.me, self.now_ms);
             self.candidates.expire(usize::from(self.operators) - 1, self.now_ms);
             self.recent.retain(|_, until_ms| self.now_ms < *until_ms);
 
@@ -221,7 +214,9 @@ impl Making {
 
     /// The peers with which this keeper cannot make batches.
     pub(crate) fn absent(&self) -> Vec<u8> {
-        (0..self.operators).filter(|peer| *peer != self.me && !self.is_linked(self.me, *peer)).collect()
+        let is_absent =
+            |peer: &u8| !self.is_linked(self.me, *peer) || self.attempts.avoided.contains_key(peer);
+        (0..self.operators).filter(|peer| *peer != self.me).filter(is_absent).collect()
     }
 
     pub(crate) fn stored_batches(&self) -> u32 {
@@ -239,7 +234,7 @@ impl Making {
 
         MakingProgress {
             leaves_per_hour: per_hour * u64::from(BATCH_LEAVES),
-            seconds_left: (left * 3_600).checked_div(per_hour),
+            seconds_left: (left * 3_600).checked_div(per_hour).filter(|_| left > 0),
             slowest: slowest.map(|[_, (_, operator)]| *operator),
             failed_trials: self.accusations().barred(),
             suspects: self.accusations().suspects(self.operators).iter().collect(),
@@ -322,8 +317,13 @@ impl Making {
                 .flat_map(|a| (0..a).map(move |b| (a, b)))
                 .filter(|(a, b)| self.is_linked(*a, *b)),
         );
-        let members =
-            self.accusations().choose(self.me, self.operators, |a, b| linked.contains(&(a.max(b), a.min(b))));
+        let choose = |avoids: bool| {
+            let is_welcome = |operator| !avoids || !self.attempts.avoided.contains_key(&operator);
+            let is_linked = |a: u8, b: u8| is_welcome(a) && linked.contains(&(a.max(b), a.min(b)));
+            self.accusations().choose(self.me, self.operators, is_linked)
+        };
+
+        let members = choose(true).or_else(|| choose(false));
         if members.is_none() {
             self.rests_until_ms = self.now_ms + TICK_MS;
         }

@@ -1,6 +1,6 @@
 //! Who makes a batch, and which sets of operators have failed at it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +42,12 @@ impl Members {
 
     pub(crate) fn can_make(self, operators: u8) -> bool {
         self.0 >> operators == 0 && self.0.count_ones() as usize == size(operators)
+    }
+
+    /// Who may be at fault if the terms of these senders do not open the members' batch. The members' own terms would be enough.
+    pub(crate) fn with_witnesses<T>(self, me: u8, senders: &BTreeMap<u8, T>) -> Members {
+        let has_all = self.iter().all(|member| member == me || senders.contains_key(&member));
+        Members::of(self.iter().chain(senders.keys().copied().filter(|_| !has_all)))
     }
 
     pub(crate) fn contains(self, operator: u8) -> bool {

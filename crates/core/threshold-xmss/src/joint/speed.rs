@@ -18,8 +18,10 @@ impl Speed {
         }
     }
 
+    /// Zero for the first two minutes, in which few batches end.
     pub(super) fn batches_per_hour(&self) -> u64 {
-        let Some(((first_ms, first), (last_ms, last))) = self.0.front().zip(self.0.back()) else { return 0 };
+        let ends = self.0.front().zip(self.0.back()).filter(|_| self.0.len() > 8);
+        let Some(((first_ms, first), (last_ms, last))) = ends else { return 0 };
         u64::from(last.saturating_sub(*first)) * 3_600_000 / (last_ms - first_ms).max(1)
     }
 }

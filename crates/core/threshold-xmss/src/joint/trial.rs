@@ -19,8 +19,8 @@ use crate::sponge::Digest;
 /// One in this many candidates is a trial.
 const TRIAL_EVERY: u8 = if cfg!(test) { 4 } else { 32 };
 
-/// All 16 leaves fit up to seven operators, and three with ten.
-const TERMS_BYTES: usize = 1 << 20;
+/// A larger response could delay a duty. All 16 leaves fit up to five operators, five with seven, and one with ten.
+const TERMS_BYTES: usize = 256 << 10;
 
 const COIN: Place = Place { chain: START_CHAIN, step: STEPS - 1 };
 
@@ -68,12 +68,6 @@ impl Trial<'_> {
             return Verdict::TooFewTerms;
         }
 
-        let members = Members::of_batch(self.batch);
-        let has_all_members =
-            members.iter().all(|member| member == self.me || received.contains_key(&member));
-        let others = received.keys().copied().filter(|_| !has_all_members);
-        let blamed = Members::of(members.iter().chain(others));
-
         let mut unread = BTreeMap::from_iter(received.iter().map(|(peer, terms)| (*peer, &terms[..])));
         for opening in self.openings() {
             let lacking = match opening.equal_copies((self.me, self.operators), &mut unread) {
@@ -83,7 +77,7 @@ impl Trial<'_> {
 
             let own = opening.terms(self.batch, self.seeds, self.me);
             if opening.unmask(self.batch, own.all().chain(lacking)).is_none() {
-                return Verdict::Failed(blamed);
+                return Verdict::Failed(Members::of_batch(self.batch).with_witnesses(self.me, received));
             }
         }
         Verdict::Passed
@@ -94,7 +88,7 @@ impl Trial<'_> {
         let leaves = self.batch.leaves().cycle().skip(usize::from(self.coin[0]));
 
         let places = || (0..=START_CHAIN).flat_map(|chain| (0..STEPS).map(move |step| Place { chain, step }));
-        let count = (TERMS_BYTES / leaf_bytes).min(BATCH_LEAVES as usize);
+        let count = (TERMS_BYTES / leaf_bytes).clamp(1, BATCH_LEAVES as usize);
         leaves.take(count).map(move |leaf| Opening::at(self.parameter, leaf, places().collect()))
     }
 }

@@ -58,6 +58,17 @@ struct Own {
     release: Option<Release>,
 }
 
+impl Own {
+    fn new(key: &SigningKey, position: u32, stocks: &mut impl Stocks) -> Option<Own> {
+        let leaf = key.leaf_at(position);
+        let opening = Opening::start(key.public_key, leaf);
+
+        let batch =
+            key.manifest.check(opening.batch(), stocks.read_batch(&key.public_key, opening.batch())?)?;
+        Some(Own { leaf, start: opening.terms(&batch, &key.seeds, key.me), batch, release: None })
+    }
+}
+
 struct Release {
     randomizer: Digest,
     opening: Opening,
@@ -108,6 +119,11 @@ impl<S: Stocks> Signer<S> {
         if self.keys.contains_key(&key) {
             let votes = self.voter.want(now, key, subject, has_proposal, &mut self.stocks);
             self.cast(votes);
+
+            let others = Vec::from_iter(
+                self.attempts.keys().copied().filter(|it| (it.key, it.subject) == (key, subject)),
+            );
+            others.into_iter().for_each(|vote| _ = self.advance(vote));
         }
         self.voter.has_voted(&key, &subject)
     }
@@ -176,19 +192,12 @@ impl<S: Stocks> Signer<S> {
     fn cast(&mut self, votes: Vec<Vote>) {
         for vote in votes {
             let key = &self.keys[&vote.key];
-            let leaf = key.leaf_at(vote.position);
-            let opening = Opening::start(vote.key, leaf);
+            let Some(own) = Own::new(key, vote.position, &mut self.stocks) else { continue };
 
-            let bytes = self.stocks.read_batch(&vote.key, opening.batch());
-            let Some(batch) = bytes.and_then(|bytes| key.manifest.check(opening.batch(), bytes)) else {
-                continue;
-            };
-
-            let start = opening.terms(&batch, &key.seeds, key.me);
-            self.events.extend(key.peers().filter_map(|peer| send(key, Step::Vote, vote, &start, peer)));
+            self.events.extend(key.peers().filter_map(|peer| send(key, Step::Vote, vote, &own.start, peer)));
             self.events.push(voted(key.me, vote));
 
-            self.attempts.entry(vote).or_default().own = Some(Own { leaf, batch, start, release: None });
+            self.attempts.entry(vote).or_default().own = Some(own);
             self.advance(vote);
         }
     }
@@ -197,7 +206,19 @@ impl<S: Stocks> Signer<S> {
     fn advance(&mut self, vote: Vote) -> Option<()> {
         let (key, Attempt { votes, releases, own }) =
             (self.keys.get(&vote.key)?, self.attempts.get_mut(&vote)?);
-        let Own { leaf, batch, start, release } = own.as_mut().filter(|_| self.voter.may_release(&vote))?;
+
+        // A keeper without this position may still be the only one that has the block's blobs. It combines in silence, once a quorum of
+        // others has released the leaf. They have all seeds between them, so its own terms reveal nothing more.
+        let (is_voter, mut silent) = (own.is_some(), None);
+        if !is_voter
+            && releases.len() >= qbft::quorum(key.operators.into())
+            && self.voter.awaits(&vote.key, &vote.subject)
+        {
+            silent = Own::new(key, vote.position, &mut self.stocks);
+        }
+
+        let Own { leaf, batch, start, release } =
+            own.as_mut().filter(|_| self.voter.may_release(&vote)).or(silent.as_mut())?;
         let message = message(vote.subject.signing_root);
 
         let seat = (key.me, key.operators);
@@ -207,7 +228,11 @@ impl<S: Stocks> Signer<S> {
             let opening = Opening::codeword(vote.key, *leaf, &message, &randomizer)?;
 
             let terms = opening.terms(batch, &key.seeds, key.me);
-            self.events.extend(key.peers().filter_map(|peer| send(key, Step::Release, vote, &terms, peer)));
+            self.events.extend(
+                key.peers()
+                    .filter(|_| is_voter)
+                    .filter_map(|peer| send(key, Step::Release, vote, &terms, peer)),
+            );
             *release = Some(Release { randomizer, opening, terms });
         }
 

@@ -165,6 +165,11 @@ impl Voter {
         self.ballots.get(&(*key, *subject)).is_some_and(|ballot| ballot.is_signed)
     }
 
+    /// Whether this keeper has been allowed to sign the subject, and has no signature yet.
+    pub fn awaits(&self, key: &PublicKey, subject: &Subject) -> bool {
+        self.ballots.get(&(*key, *subject)).is_some_and(|ballot| !ballot.is_signed)
+    }
+
     pub fn has_voted(&self, key: &PublicKey, subject: &Subject) -> bool {
         self.ballots.get(&(*key, *subject)).is_some_and(|ballot| !ballot.own.is_empty())
     }

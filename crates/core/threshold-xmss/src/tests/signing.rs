@@ -261,3 +261,29 @@ fn a_reveal_comes_only_shortly_before_its_slot_and_survives_the_loss_of_its_cach
         signers.cluster.work(0);
     }
 }
+
+#[test]
+fn a_restarted_keeper_gets_its_peers_signature_without_voting_or_releasing() {
+    let mut signers = Signers::new(4);
+    let mut stock = Stock(Rc::clone(&signers.cluster.disks[3]));
+    signers.signers[3] = Signer::new(
+        Stock(Rc::clone(&stock.0)),
+        Voter::new(Rules::start(SLOTS, 100, Dates::default(), &mut stock), 4, SLOTS),
+    );
+    signers.cluster.restart(3);
+    signers.cluster.keeper(3).take_signing_keys().into_iter().for_each(|key| signers.signers[3].add_key(key));
+
+    let operators =
+        |signed: BTreeSet<(u8, u32)>| Vec::from_iter(signed.into_iter().map(|(operator, _)| operator));
+    let (block, envelope) = (subject(Kind::Block, 1), subject(Kind::Envelope, 2));
+    assert!(!signers.signers[3].sign(signers.now, signers.key.public_key, block, false));
+    signers.sign(0..3, block);
+    assert_eq!(operators(signers.settle()), [0, 1, 2, 3]);
+
+    // It takes nothing that its own slashing check has not allowed, but its request may come last.
+    signers.sign(0..3, envelope);
+    assert_eq!(operators(signers.settle()), [0, 1, 2]);
+    signers.signers[3].sign(signers.now, signers.key.public_key, envelope, false);
+    assert_eq!(operators(signers.settle()), [3]);
+    assert!(signers.released.iter().all(|(operator, _)| *operator != 3));
+}

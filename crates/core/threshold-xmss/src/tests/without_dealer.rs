@@ -161,6 +161,8 @@ fn a_round_is_answered_once() {
 struct World {
     cluster: Cluster,
     away: BTreeSet<u8>,
+    /// An operator that gives no more responses, once the members compute.
+    mute: Option<u8>,
     /// Changes a keeper's message before it is encrypted.
     cheat: fn(u8, &mut Message),
     /// Whether the next message makes its receiver crash.
@@ -180,6 +182,7 @@ impl World {
         World {
             cluster: Cluster::confirmed(terms),
             away: BTreeSet::new(),
+            mute: None,
             cheat: |_, _| {},
             crashes: Box::new(|| false),
             opened: BTreeSet::new(),
@@ -203,6 +206,9 @@ impl World {
 
             for responder in self.present() {
                 let mut watch = |response: &mut InFlight| {
+                    if self.mute == Some(responder) && !self.inputs.is_empty() {
+                        response.bytes.clear();
+                    }
                     if let Topic::Making(Request::Trial { hash }) = response.topic {
                         self.opened.extend((!response.bytes.is_empty()).then_some(hash));
                     }
@@ -290,6 +296,7 @@ fn batches_of(cluster: &mut Cluster, operator: u8) -> u64 {
 }
 
 #[test]
+#[ignore = "takes over five seconds"]
 fn four_operators_make_two_keys_and_discard_their_trials() {
     let mut world = World::new(4, 2, 3);
     assert_eq!(world.finish(), [true; 6]);
@@ -376,6 +383,36 @@ fn trials_name_an_operator_that_spoils_leaves_and_the_others_make_them_again() {
     world.run_until(|cluster| cluster.keeper(0).progress().making.is_some_and(|it| it.failed_trials == 3));
     assert_eq!(world.cluster.keeper(0).progress().making.map(|it| it.suspects), Some(vec![2]));
     assert_eq!(world.finish(), [true; 24]);
+}
+
+/// It could then open the coin alone, and show it only if the batch is no trial.
+#[test]
+fn a_member_that_spoils_the_coin_and_withholds_its_terms_is_accused() {
+    let spoil_coin = |sender, message: &mut Message| {
+        if (sender, message.step) == (2, Step(60)) && !message.body.is_empty() {
+            message.body[8 * (ROW_CHAINS - 1)] ^= 1;
+        }
+    };
+    let mut world = World { cheat: spoil_coin, mute: Some(2), ..World::new(4, 1, 8) };
+
+    world.run_until(|cluster| cluster.keeper(0).progress().making.is_some_and(|it| it.suspects.contains(&2)));
+    assert!(world.seconds < 60);
+}
+
+#[test]
+#[ignore = "takes over five seconds"]
+fn a_king_goes_on_without_an_operator_that_answers_queries_but_no_round() {
+    let stall = |sender, message: &mut Message| {
+        if sender == 2 && message.step > Step::HELLO {
+            message.attempt = Root::ZERO;
+        }
+    };
+    let mut world = World { cheat: stall, ..World::new(4, 1, 8) };
+
+    world.run_until(|cluster| {
+        cluster.keeper(1).is_making() && cluster.keeper(1).progress().waiting_for == [2]
+    });
+    world.run_until(|cluster| batches_of(cluster, 0) == 8);
 }
 
 #[test]

@@ -16,16 +16,22 @@ const LEAF_BYTES: u64 = 1_000_000;
 /// For the audit, the backups, the owner's transaction and its finality.
 const REGISTRATION_S: u64 = 2 * 86_400;
 
-/// Allows for the rests during duties.
-fn making_s(leaves: u64) -> u64 {
-    leaves * LEAF_BYTES * 8 / (u64::from(DEFAULT_UPLOAD_MBIT) * 1_000_000) * 5 / 4
+/// The nodes rest for half of each slot in which one of the cluster's `validators` attests.
+fn making_s(leaves: u64, validators: usize) -> u64 {
+    leaves * LEAF_BYTES * 8 / (u64::from(DEFAULT_UPLOAD_MBIT) * 1_000_000) * 64
+        / (64 - validators.min(32) as u64)
 }
 
 /// Returns a warning if the keys would not be ready in `seconds`, when `what` happens. It names a size that would be.
-pub fn too_slow(plan: &Plan, seconds: u64, what: &str, spec: Option<&Spec>) -> Option<String> {
+pub fn too_slow(
+    plan: &Plan,
+    validators: usize,
+    (seconds, what): (u64, &str),
+    spec: Option<&Spec>,
+) -> Option<String> {
     let (keys, available_s) =
         (plan.validators.len() as u64, seconds.saturating_sub(REGISTRATION_S.min(seconds / 2)));
-    let fits = |leaves: u32| making_s(keys * u64::from(leaves)) <= available_s;
+    let fits = |leaves: u32| making_s(keys * u64::from(leaves), validators) <= available_s;
     if plan.dealer.is_some() || fits(plan.leaves) {
         return None;
     }
@@ -77,7 +83,7 @@ pub fn lines(plan: &Plan, lock: &Lock, roster: &Roster, spec: Option<&Spec>) -> 
         None => format!(
             "each operator uploads {}, which takes {} at the default --pq-upload-mbit {DEFAULT_UPLOAD_MBIT}",
             size(plan.all_leaves() * LEAF_BYTES),
-            duration(making_s(plan.all_leaves()))
+            duration(making_s(plan.all_leaves(), lock.validators.len()))
         ),
     };
 
@@ -135,14 +141,14 @@ mod tests {
             vrf_first_slot: 0,
             vrf_slots: 1,
         };
-        let warning = |plan: &Plan, days: u64| too_slow(plan, days * 86_400, "Izar begins", None);
+        let warning = |plan: &Plan, days: u64| too_slow(plan, 13, (days * 86_400, "Izar begins"), None);
 
         assert_eq!(warning(&plan, 6), None);
         assert_eq!(warning(&Plan { dealer: Some(0), ..plan.clone() }, 1), None);
         assert!(
             warning(&plan, 4)
-                .is_some_and(|it| it.ends_with("with --lifetime-days 675 or --size small or --dealer"))
+                .is_some_and(|it| it.ends_with("with --lifetime-days 673 or --size small or --dealer"))
         );
-        assert_eq!(warning(&Plan { leaves: Size::Core.leaves_for(675 * 225), ..plan }, 4), None);
+        assert_eq!(warning(&Plan { leaves: Size::Core.leaves_for(673 * 225), ..plan }, 4), None);
     }
 }

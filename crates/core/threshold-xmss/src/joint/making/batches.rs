@@ -134,11 +134,11 @@ impl Making {
                     .and_modify(|it| (it.state, it.since_ms) = (state, self.now_ms));
             }
             Some(coin) => self.store(hash, coin, host)?,
-            None if members.contains(self.me)
-                && members.iter().all(|it| it == self.me || terms.contains_key(&it)) =>
-            {
+            // Waiting for all members would let one of them spoil the coin, and repair it only when it shows no trial.
+            None if terms.len() + 1 >= qbft::quorum(self.operators.into()) => {
+                let blamed = members.with_witnesses(self.me, &terms);
                 self.candidates.remove(&hash, self.now_ms);
-                self.accuse(Accusation { accuser: self.me, members, blamed: members });
+                self.accuse(Accusation { accuser: self.me, members, blamed });
             }
             None => {}
         }

@@ -1,6 +1,7 @@
 //! Post-quantum keys for the Izar fork.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use cluster::words::size;
@@ -28,7 +29,11 @@ const MAX_AGE_S: u64 = 31 * 86_400;
 const NEXT_STEPS: &str = "After the last approval, all operators compare a verification code, which `phalanx pq-keys` shows. Then each makes a \
                           backup, and the owner registers the keys.\nFrom Izar on, your node signs with them itself, without a validator client or remote signer.";
 
-pub(in crate::command) fn draft(node: &OpenedNode<'_>, flags: &PqPlanFlags) -> anyhow::Result<Draft> {
+pub(in crate::command) fn draft(
+    node: &OpenedNode<'_>,
+    flags: &PqPlanFlags,
+    valid_for: Duration,
+) -> anyhow::Result<Draft> {
     let chain = node.chain()?;
     let validators = if flags.validators.is_empty() {
         let with_key = store::pq_keys::ready_validators(&node.data())?;
@@ -81,10 +86,14 @@ pub(in crate::command) fn draft(node: &OpenedNode<'_>, flags: &PqPlanFlags) -> a
         vrf_first_slot,
         vrf_slots,
     };
-    Ok(Draft::of(Content::PqKeys(plan.clone()), move |node, _| review(node, &plan)))
+    Ok(Draft::of(Content::PqKeys(plan.clone()), move |node, _| review_within(node, &plan, valid_for)))
 }
 
 pub(super) fn review(node: &OpenedNode<'_>, plan: &Plan) -> anyhow::Result<Review> {
+    review_within(node, plan, Duration::from_secs(MAX_AGE_S))
+}
+
+fn review_within(node: &OpenedNode<'_>, plan: &Plan, valid_for: Duration) -> anyhow::Result<Review> {
     let (chain, lock, roster) = (node.chain()?, node.lock(), node.roster());
     let spec = &chain.spec;
 
@@ -129,9 +138,14 @@ pub(super) fn review(node: &OpenedNode<'_>, plan: &Plan) -> anyhow::Result<Revie
 
     let until_izar =
         spec.fork_epoch(eth::Fork::Izar).map(|epoch| spec.unix_time_of(epoch).saturating_sub(unix_now()));
-    let deadline = until_izar.filter(|seconds| *seconds < MAX_AGE_S).map(|seconds| (seconds, "Izar begins"));
-    let (seconds, what) = deadline.unwrap_or((30 * 86_400, "a suggestion expires at the latest"));
-    review.warnings.extend(too_slow(plan, seconds, what, Some(spec)));
+    let deadlines = [
+        until_izar.map(|seconds| (seconds, "Izar begins")),
+        Some((valid_for.as_secs(), "the suggestion expires")),
+    ];
+    let first = deadlines.into_iter().flatten().min();
+    review
+        .warnings
+        .extend(first.and_then(|deadline| too_slow(plan, lock.validators.len(), deadline, Some(spec))));
 
     let chain_id = node.changes.runtime.block_on(chain.chain_id(lock)).map_err(anyhow::Error::msg)?;
     review.pq_terms =
