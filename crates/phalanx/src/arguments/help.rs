@@ -201,7 +201,10 @@ fn with_groups(program: Command, is_short: bool) -> Command {
     };
     let mut commands: String = described.iter().map(group).collect();
     if is_short {
-        let names: String = named.iter().flat_map(|(_, names)| ["  ", names, "\n"]).collect();
+        let line = |pair: &[(&str, &str)]| {
+            format!("  {}\n", Vec::from_iter(pair.iter().map(|(_, names)| *names)).join(" "))
+        };
+        let names: String = named.chunks(2).map(line).collect();
         commands += &format!("{header}More commands (see --help):{header:#}\n{names}\n");
     }
     let options = format!("{header}Options:{header:#}\n{{options}}{{after-help}}");

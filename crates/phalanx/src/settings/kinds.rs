@@ -192,15 +192,15 @@ const ACCOUNT: Table = &[
 ///
 /// The tests try each flag with sample inputs for its kind of value, such as a URL or a duration. They fail for a flag of no known kind,
 /// unless the flag is listed here or accepts only a fixed set of values. Add a flag here only if no kind in `tables` fits it.
-const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients beacon_node_headers beacon_node_quorum \
-    beacon_nodes blobs block_at_ms build_ms builder_boost_factor clients clusters consensus_protocol count definition_file \
-    definition_version dismiss ids \
-    doppelganger_epochs duty exit exit_epoch foreign fork from graffiti head_spread_ms id invitation keymanager_auth_token kill \
-    last_justified log_level name network new_operator_enr new_operator_enrs new_threshold nickname node_flags nodes num_validators number \
-    old_operator_enr one_subcommittee_from operator_enrs operator_enrs_to_remove optional_requests p2p_addresses p2p_external_hostname \
-    p2p_max_connections p2p_max_reservations p2p_peers participating_operator_enrs pace_factor payload_kib peer_names pq_upload_mbit \
-    record_minutes reorg replace restart round_trip_ms seed signature slot_ms slots slots_per_epoch slow_node source switch testnet_capella_hard_fork testnet_chain_id \
-    testnet_fork_version testnet_genesis_timestamp testnet_name testnet_slots_per_epoch threshold to uplink_mbit validators year";
+const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients beacon_node_headers beacon_node_quorum beacon_nodes blobs \
+    block_at_ms build_ms builder_boost_factor clients clusters code consensus_protocol count definition_file definition_version dismiss \
+    doppelganger_epochs duty exit exit_epoch foreign fork from graffiti head_spread_ms id ids invitation keymanager_auth_token kill \
+    last_justified lifetime_days lifetime_epochs log_level max_balance name network new_operator_enr new_operator_enrs new_threshold \
+    nickname node_flags nodes num_validators number old_operator_enr one_subcommittee_from operator_enrs operator_enrs_to_remove \
+    optional_requests p2p_addresses p2p_external_hostname p2p_max_connections p2p_max_reservations p2p_peers pace_factor \
+    participating_operator_enrs payload_kib peer_names pq_upload_mbit record_minutes reorg replace restart round_trip_ms seed signature \
+    slot_ms slots slots_per_epoch slow_node source switch testnet_capella_hard_fork testnet_chain_id testnet_fork_version \
+    testnet_genesis_timestamp testnet_name testnet_slots_per_epoch threshold to uplink_mbit validators year";
 
 fn tables(flag: &Arg) -> Option<&'static [Table]> {
     let kinds: [(bool, &[Table]); 18] = [

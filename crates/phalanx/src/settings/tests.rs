@@ -70,8 +70,10 @@ fn directory(files: &[(&str, &str)]) -> (TempDir, String) {
 #[test]
 #[ignore = "takes over five seconds"]
 fn a_key_of_a_commands_flag_counts_or_is_named() {
-    // That command reads no file, since it may be typed beside a real node.
-    for (command, name, _) in flags(|_| true).into_iter().filter(|(command, ..)| command != "rehearsal start")
+    // These read no file. The first may be typed beside a real node, and the second by somebody who has none.
+    let without_file = ["rehearsal start", "keys new-recipient"];
+    for (command, name, _) in
+        flags(|_| true).into_iter().filter(|(command, ..)| !without_file.contains(&&**command))
     {
         let (settings, error) = with_file(&command, &format!("{name} = \"1\""));
         assert!(

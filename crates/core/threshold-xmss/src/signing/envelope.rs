@@ -12,8 +12,8 @@ use super::subject::{Kind, Subject};
 use super::voter::Vote;
 use crate::scheme::PublicKey;
 
-/// A release among ten operators has up to 45 kB.
-pub const MAX_MESSAGE_BYTES: usize = 48 << 10;
+/// A release among ten operators has 56 terms of up to 80 values.
+pub const MAX_MESSAGE_BYTES: usize = 88 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {

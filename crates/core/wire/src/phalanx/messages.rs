@@ -29,7 +29,7 @@ const EVIDENCE: u8 = 12;
 const KEEPER: u8 = 13;
 
 /// The limit on the keepers' messages in one frame, in bytes. Each counts with [`KEEPER_MESSAGE_OVERHEAD`].
-pub const MAX_KEEPER_BYTES: usize = 64 << 10;
+pub const MAX_KEEPER_BYTES: usize = 96 << 10;
 pub const KEEPER_MESSAGE_OVERHEAD: usize = 32;
 
 // The flags of a status.
