@@ -47,7 +47,7 @@ for (let slot = Number(spec.IZAR_FORK_EPOCH) * SLOTS_PER_EPOCH; slot <= head; sl
   const isOurRoot = bytes((await json(`/eth/v1/beacon/headers/${slot}`)).root).equals(root);
   count("blocks", slot, isOurRoot && hasSigned(proposer, DOMAIN_BEACON_PROPOSER, root, block.signature));
 
-  for (const { data, signatures } of block.message.body.attestations) {
+  for (const { data, signature: signatures } of block.message.body.attestations) {
     const dataRoot = ssz.phase0.AttestationData.hashTreeRoot(data);
     for (const signature of signatures) {
       count("attestations", slot, [...keys.values()].some((key) => hasSigned(key, DOMAIN_BEACON_ATTESTER, dataRoot, signature)));

@@ -18,6 +18,9 @@ const REAL_SLOT_MS: u64 = 12_000;
 /// What the operators get for making and registering post-quantum keys. Most of it is waiting, so a fast machine needs it too.
 const MAKING_KEYS_MS: u64 = 96_000;
 
+/// A block must be on time even if the keepers need a second leaf for it, which takes 0.6 s more.
+const IZAR_SLOT_MS: u64 = 4_500;
+
 /// The configuration of a devnet run: the cluster's size, the chain, and the faults and events to inject.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -154,8 +157,9 @@ impl Options {
         // The registrations need two epochs to become final.
         let slots_per_epoch = self.slots_per_epoch.unwrap_or(self.preset.slots_per_epoch());
         let slots = self.izar().map(|izar| izar.0.saturating_sub(2).saturating_mul(slots_per_epoch).max(1));
-        usual_ms
-            .max(slots.map_or(0, |slots| (MAKING_KEYS_MS / slots).next_multiple_of(100).min(REAL_SLOT_MS)))
+        usual_ms.max(slots.map_or(0, |slots| {
+            (MAKING_KEYS_MS / slots).next_multiple_of(100).clamp(IZAR_SLOT_MS, REAL_SLOT_MS)
+        }))
     }
 
     /// Returns the maximum number of nodes that are down at the same time. A node that is restarted with a different client, such as
